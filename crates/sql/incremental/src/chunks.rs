@@ -3,21 +3,20 @@
 //! A store with a changelog pays for each entry: in its caches, in a record, and on the disk. So
 //! this log-structured merge tree lies between it and the operators:
 //!
-//! - Changes collect in a sorted buffer. A small commit appends them to a *journal*, which is
-//!   its write-ahead log.
+//! - Changes collect in a sorted buffer. A small commit appends them to the write-ahead log (WAL).
 //! - A full buffer becomes a *run*: sorted blocks that never change, with an index and a filter.
 //! - Runs of like size are merged in steps, and there an insertion and its deletion cancel out.
-//! - The *manifest* names the runs, and says how far each merge is.
+//! - The *run list* names the runs, and says how far each merge is.
 //!
 //! A read takes the first version of its key that it finds, from the top down:
 //!
 //! ```text
 //!           in memory                     in the space
-//! put ────► buffer ───── a save ────────► journal: only `open` reads it, to refill the buffer
+//! put ────► buffer ───── a save ────────► WAL: only `open` reads it, to refill the buffer
 //!             │
 //!             └───────── when full ─────► run 9, the newest ─┐
 //!                        (this deletes                       ├─ merge ─► run 10 takes their place
-//!                        the journal)     run 8 ─────────────┤           when it is complete
+//!                        the WAL)         run 8 ─────────────┤           when it is complete
 //!                                         run 7 ─────────────┤
 //!                                         run 6 ─────────────┘
 //!                                         run 5, the oldest
@@ -27,7 +26,7 @@
 //! [`ChunkStore::save`] or none of them. So its changelog, its standbys and its restores work as
 //! for any entries.
 //!
-//! Invariants: after a save, the space has exactly the chunks that the manifest names. The output of
+//! Invariants: after a save, the space has exactly the chunks that the run list names. The output of
 //! a merge is read only when it is complete. Only the buffer and one key for each segment must be
 //! in memory.
 mod block;
@@ -36,9 +35,9 @@ mod cache;
 mod cursor;
 mod fork;
 mod layers;
-mod manifest;
 mod merge;
 mod run;
+mod run_list;
 #[cfg(test)]
 mod simulation;
 
@@ -49,22 +48,22 @@ use crate::host::{Entry, Error, Result, State};
 use block::{Block, BlockWriter};
 use cursor::Direction;
 use layers::{Layers, TopLayer};
-use manifest::{Manifest, journal_key};
 use run::{Run, SEGMENT_BYTES, SegmentWriter};
+use run_list::{RunList, wal_key};
 use std::{fmt, sync::Arc};
 
 const DAMAGED: Error = Error::Corrupt("a chunk is missing or cannot be read");
 
 /// A save turns a larger buffer into a run, so that an idle view holds little memory.
 const MAX_SAVED_BUFFER_BYTES: usize = if cfg!(test) { 1500 } else { 512 << 10 };
-/// So it does if the journal has this many chunks, each of which a restart must read.
-const MAX_JOURNAL_CHUNKS: u32 = if cfg!(test) { 4 } else { 128 };
+/// So it does if the WAL has this many chunks, each of which a restart must read.
+const MAX_WAL_CHUNKS: u32 = if cfg!(test) { 4 } else { 128 };
 /// Merges may read so many bytes for each that is written or freed. That is more than they need.
 const MERGE_CREDIT: usize = 8;
 
 /// An ordered store within another one. After an error, it must be opened again.
 pub struct ChunkStore {
-    manifest: Manifest,
+    run_list: RunList,
     top: TopLayer,
     max_buffer_bytes: usize,
     cache: Arc<ChunkCache>,
@@ -80,12 +79,12 @@ impl ChunkStore {
         cache: &Arc<ChunkCache>,
         max_buffer_bytes: usize,
     ) -> Result<Self> {
-        let manifest = Manifest::load(space)?;
+        let run_list = RunList::load(space)?;
 
         let mut top = TopLayer::default();
         let buffer = &mut top.buffer;
-        for number in 0..manifest.journal_chunks {
-            let block = Block::read(&space.get(&journal_key(number))?.ok_or(DAMAGED)?)?;
+        for number in 0..run_list.wal_chunks {
+            let block = Block::read(&space.get(&wal_key(number))?.ok_or(DAMAGED)?)?;
             for version in block.versions() {
                 buffer.set(buffer.search(version.key), version);
             }
@@ -93,7 +92,7 @@ impl ChunkStore {
         buffer.take_unsaved(|_| ());
 
         Ok(Self {
-            manifest,
+            run_list,
             top,
             max_buffer_bytes,
             cache: Arc::clone(cache),
@@ -109,7 +108,7 @@ impl ChunkStore {
 
     /// Returns the size of its keys and values, without compression and replaced versions.
     pub fn live_bytes(&self) -> usize {
-        self.manifest.live_bytes
+        self.run_list.live_bytes
     }
 
     /// Writes all that is only in memory, so that the space can commit.
@@ -120,21 +119,21 @@ impl ChunkStore {
         }
 
         if self.top.buffer.bytes() > MAX_SAVED_BUFFER_BYTES
-            || self.manifest.journal_chunks >= MAX_JOURNAL_CHUNKS
+            || self.run_list.wal_chunks >= MAX_WAL_CHUNKS
         {
             self.write_run(space)?;
         } else {
-            self.append_to_journal(space)?;
+            self.append_to_wal(space)?;
         }
-        self.manifest.save(space)
+        self.run_list.save(space)
     }
 
     /// Does a short step of merging, if one is due, and returns whether it was. Reads slow down
     /// unless this is repeated between changes until it returns `false`.
     pub fn maintain(&mut self, space: &mut dyn State) -> Result<bool> {
-        let has_worked = if self.manifest.delete_obsolete_segment(space)? {
+        let has_worked = if self.run_list.delete_obsolete_segment(space)? {
             true
-        } else if self.merge_credit > 0 && merge::advance(&mut self.manifest, space)? {
+        } else if self.merge_credit > 0 && merge::advance(&mut self.run_list, space)? {
             self.merge_credit = self.merge_credit.saturating_sub(SEGMENT_BYTES);
             true
         } else {
@@ -149,38 +148,38 @@ impl ChunkStore {
     /// Does a short step towards merging all entries once in each interval, after which no chunk
     /// has what was deleted before. Returns whether there was such a step.
     pub fn purge(&mut self, space: &mut dyn State, interval_ms: i64, now_ms: i64) -> Result<bool> {
-        if !self.manifest.merges.is_empty() {
+        if !self.run_list.merges.is_empty() {
             self.is_saved = false;
-            return merge::advance(&mut self.manifest, space);
+            return merge::advance(&mut self.run_list, space);
         }
 
-        // Only the journal and a newer run can hide an entry.
-        let is_pure = self.manifest.runs.len() <= 1 && self.manifest.journal_chunks == 0;
+        // Only the WAL and a newer run can hide an entry.
+        let is_pure = self.run_list.runs.len() <= 1 && self.run_list.wal_chunks == 0;
         let is_recent = |purged_ms: i64| (now_ms - purged_ms).abs() < interval_ms;
-        if is_pure || self.manifest.purged_ms.is_some_and(is_recent) {
+        if is_pure || self.run_list.purged_ms.is_some_and(is_recent) {
             return Ok(false);
         }
 
         self.is_saved = false;
-        self.manifest.purged_ms = Some(now_ms);
+        self.run_list.purged_ms = Some(now_ms);
         self.write_run(space)?;
-        if self.manifest.runs.len() > 1 {
-            merge::begin(&mut self.manifest, 0);
+        if self.run_list.runs.len() > 1 {
+            merge::begin(&mut self.run_list, 0);
         }
         Ok(true)
     }
 
-    fn append_to_journal(&mut self, space: &mut dyn State) -> Result<()> {
+    fn append_to_wal(&mut self, space: &mut dyn State) -> Result<()> {
         let mut block = BlockWriter::default();
         self.top.buffer.take_unsaved(|version| block.push(version));
         if block.bytes() > 0 {
-            space.put(&journal_key(self.manifest.journal_chunks), &block.finish())?;
-            self.manifest.journal_chunks += 1;
+            space.put(&wal_key(self.run_list.wal_chunks), &block.finish())?;
+            self.run_list.wal_chunks += 1;
         }
         Ok(())
     }
 
-    /// Replaces the buffer and the journal by a run.
+    /// Replaces the buffer and the WAL by a run.
     fn write_run(&mut self, space: &mut dyn State) -> Result<()> {
         let buffer = std::mem::take(&mut self.top).buffer;
         debug_assert!(
@@ -190,7 +189,7 @@ impl ChunkStore {
             "a run has each key once, in ascending order"
         );
 
-        let mut run = self.manifest.new_run();
+        let mut run = self.run_list.new_run();
         let mut writer = SegmentWriter::new(&mut run);
         for version in buffer.ascending_from(&[]) {
             if writer.is_full() {
@@ -201,15 +200,15 @@ impl ChunkStore {
         }
         writer.finish(None, space)?;
 
-        for number in 0..std::mem::take(&mut self.manifest.journal_chunks) {
-            space.delete(&journal_key(number))?;
+        for number in 0..std::mem::take(&mut self.run_list.wal_chunks) {
+            space.delete(&wal_key(number))?;
         }
 
         let live_before =
-            std::mem::replace(&mut self.manifest.live_run_bytes, self.manifest.live_bytes);
-        let freed = live_before.saturating_sub(self.manifest.live_bytes);
+            std::mem::replace(&mut self.run_list.live_run_bytes, self.run_list.live_bytes);
+        let freed = live_before.saturating_sub(self.run_list.live_bytes);
         self.merge_credit += MERGE_CREDIT * (run.bytes + freed);
-        self.manifest
+        self.run_list
             .runs
             .extend(Some(run).filter(Run::has_segments));
         Ok(())
@@ -257,8 +256,8 @@ impl ChunkState<'_> {
         Layers {
             top: &mut self.store.top,
             lower: None,
-            runs: &self.store.manifest.runs,
-            live_bytes: &mut self.store.manifest.live_bytes,
+            runs: &self.store.run_list.runs,
+            live_bytes: &mut self.store.run_list.live_bytes,
             space: self.space,
             cache: &self.store.cache,
         }

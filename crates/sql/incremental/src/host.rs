@@ -1,11 +1,11 @@
-//! What a task needs from its caller, and what it gives back.
+//! What a subtask needs from its caller, and what it gives back.
 use query::Value;
 
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 /// A key and its value.
 pub(crate) type Entry = (Vec<u8>, Vec<u8>);
 
-/// The ordered store of one task. Reads see earlier writes.
+/// The ordered store of one subtask. Reads see earlier writes.
 ///
 /// No value is empty, and no key begins with `0xff`.
 pub trait State: Send {
@@ -39,38 +39,38 @@ pub trait State: Send {
 /// Work on some keys of a [`State`], which any thread can do.
 pub type Job<'a> = Box<dyn FnOnce(&mut dyn State) -> Result<()> + Send + 'a>;
 
-/// Receives the output of a task.
+/// Receives the output of a subtask.
 pub trait Sink {
     /// Takes one output.
     fn emit(&mut self, output: Output) -> Result<()>;
 
-    /// Returns whether the task should return with unfinished work, as before a commit.
+    /// Returns whether the subtask should return with unfinished work, as before a commit.
     fn should_pause(&mut self) -> bool;
 }
 
-/// What a task produces.
+/// What a subtask produces.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Output {
-    /// A change for [`Task::push`](crate::Task::push) of a later stage, in the same epoch. The
-    /// changes from one task to another must stay in order.
+    /// A change for [`Subtask::push`](crate::Subtask::push) of a later stage, in the same epoch. The
+    /// changes from one subtask to another must stay in order.
     Send {
         /// The index of the stage.
         stage: usize,
-        /// The partition of its task.
+        /// The partition of its subtask.
         partition: u32,
         /// The row, and which operator it is for.
         row: Vec<u8>,
         /// How many copies are inserted, or retracted if it is negative.
         weight: i64,
     },
-    /// A change of a trunk, for [`Task::push_shared`](crate::Task::push_shared) of its branches.
+    /// A change of a trunk, for [`Subtask::push_shared`](crate::Subtask::push_shared) of its branches.
     Shared {
         /// The row, and which output it belongs to.
         row: Vec<u8>,
         /// How many copies are inserted, or retracted if it is negative.
         weight: i64,
     },
-    /// A change of the result. A key always comes from the same task, at most once in an epoch.
+    /// A change of the result. A key always comes from the same subtask, at most once in an epoch.
     Row {
         /// The values of [`ViewPlan::key_columns`](crate::ViewPlan::key_columns).
         key: Vec<Value>,
@@ -90,7 +90,7 @@ pub enum Output {
         /// Its values.
         row: Option<String>,
     },
-    /// The number of rows with some error has changed. Each task of the last stage counts its own.
+    /// The number of rows with some error has changed. Each subtask of the last stage counts its own.
     Failure {
         /// The SQLSTATE.
         code: String,
@@ -113,13 +113,13 @@ pub enum Progress {
     Paused,
 }
 
-/// Why a task cannot go on. The error of a single row is an [`Output::Failure`] instead.
+/// Why a subtask cannot go on. The error of a single row is an [`Output::Failure`] instead.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The caller's [`State`] or [`Sink`] has failed.
     #[error(transparent)]
     Host(Box<dyn std::error::Error + Send + Sync>),
-    /// Stored or received bytes are not what a task has written.
+    /// Stored or received bytes are not what a subtask has written.
     #[error("the state of the view is damaged: {0}")]
     Corrupt(&'static str),
     /// The plan is damaged, or a newer release has written it.

@@ -1,7 +1,7 @@
 //! Pure: keeps the result of a query in PostgreSQL's dialect up to date as its inputs change.
 //!
 //! [`compile`] turns a query into a [`ViewPlan`], whose operators are split into [`Stage`]s. A
-//! [`Task`] runs one partition of one stage. A change is a row with a signed weight: an update
+//! [`Subtask`] runs one partition of one stage. A change is a row with a signed weight: an update
 //! retracts the old row with -1, and inserts the new one with +1. An error, such as a division by
 //! zero, is a weighted row too, so correcting the row that caused it heals the view.
 //!
@@ -9,8 +9,8 @@
 //! state of the inputs. Those cancel out before the result is published at the end of the epoch.
 //!
 //! Invariants: no writer retracts a row before it has inserted it. All state is in a [`State`]
-//! whenever [`Task::save`] returns. Memory does not grow with the inputs, except that one window
-//! partition, or one group of an aggregate such as `string_agg`, must fit into the task's limit.
+//! whenever [`Subtask::save`] returns. Memory does not grow with the inputs, except that one window
+//! partition, or one group of an aggregate such as `string_agg`, must fit into the subtask's limit.
 //!
 //! The plan of a sink ([`compile_sink`]) can end with `Emit` instead, which passes each row on once,
 //! with its origin. If such a plan stores nothing, a [`Pipeline`] runs it without epochs.
@@ -42,8 +42,8 @@ mod row_names;
 mod screen;
 mod shares;
 mod source_filter;
+mod subtask;
 mod table;
-mod task;
 mod ticks;
 mod timers;
 mod watermarks;
@@ -64,7 +64,7 @@ pub use query::algebra::{Source, encode_key, encode_row};
 pub use row_names::{ROW_ID_PREFIX, row_id};
 pub use screen::Screen;
 pub use source_filter::SourceFilter;
-pub use task::{KeptRows, Task};
+pub use subtask::{KeptRows, Subtask};
 pub use ticks::{TickMessage, Ticks};
 pub use watermarks::{
     Arrival, ClockRule, Holder, SourceClock, TimeSpread, WatermarkRules, Watermarks,

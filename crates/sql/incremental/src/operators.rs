@@ -165,7 +165,7 @@ impl<'a> Context<'a> {
     }
 }
 
-/// Turns an error into a row. Lack of memory stops the task instead, because the limit can differ
+/// Turns an error into a row. Lack of memory stops the subtask instead, because the limit can differ
 /// when the row is retracted.
 pub(crate) fn failure_row(error: query::Error, cause: Option<&[Value]>) -> Result<Row> {
     if error.code() == SqlState::OUT_OF_MEMORY {
@@ -285,7 +285,7 @@ pub(crate) fn placeholder() -> Box<dyn Operator> {
     Box::new(stateless::Filter(Vec::new()))
 }
 
-/// Returns the operator that takes the errors of a task. They travel on to the last stage.
+/// Returns the operator that takes the errors of a subtask. They travel on to the last stage.
 pub(crate) fn open_failures(
     plan: &ViewPlan,
     stage: usize,

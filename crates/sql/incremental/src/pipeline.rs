@@ -109,7 +109,7 @@ impl Pipeline {
     pub fn add_table_row(&mut self, source: usize, row: Vec<Value>) -> Result<()> {
         self.begin(source, row);
         while let Some((step, row)) = self.stack.pop() {
-            // As in a task, a row for which a step fails is no partner.
+            // As in a subtask, a row for which a step fails is no partner.
             if let Err(error) = self.apply(step, row, &mut Vec::new())
                 && !error.code().is_caused_by_data()
             {

@@ -1,7 +1,7 @@
 //! The physical plan of a view. It is stored with the view, so an upgrade never plans it again.
 //!
 //! A plan is a list of *steps*, one for each operator. The steps between two exchanges of rows are a
-//! *stage*, and a *task* runs one partition of a stage. With two partitions, and without its
+//! *stage*, and a *subtask* runs one partition of a stage. With two partitions, and without its
 //! projections, `SELECT city, sum(price) FROM orders GROUP BY city` is:
 //!
 //! ```text
@@ -86,7 +86,7 @@ const SESSION_VERSION: u32 = 4;
 
 /// What a plan depends on, besides its query.
 pub struct PlanOptions<'a> {
-    /// The number of tasks of each stage.
+    /// The number of subtasks of each stage.
     pub partitions: u32,
     /// Tells whether the rows of a table are never updated or deleted.
     pub is_append_only: &'a dyn Fn(&Table) -> bool,
@@ -247,7 +247,7 @@ pub(crate) struct Layout {
 /// Operators that run together. Rows are repartitioned between stages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stage {
-    /// The source that it reads. Such a stage may have any number of tasks.
+    /// The source that it reads. Such a stage may have any number of subtasks.
     pub source: Option<usize>,
     /// The earlier stages that must end an epoch before this one does.
     pub upstream: Vec<usize>,
@@ -291,7 +291,7 @@ pub(crate) enum Route {
     /// By the hash of these columns. Without any, all rows go to the first partition.
     Hash(Vec<usize>),
     Broadcast,
-    /// To the task that has read the row's event. A row without one goes by these columns.
+    /// To the subtask that has read the row's event. A row without one goes by these columns.
     Origin(Vec<usize>),
 }
 
@@ -403,7 +403,7 @@ impl ViewPlan {
         }
     }
 
-    /// Returns the number of tasks of each stage that reads no source.
+    /// Returns the number of subtasks of each stage that reads no source.
     pub fn partitions(&self) -> u32 {
         self.0.partitions
     }

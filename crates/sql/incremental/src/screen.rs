@@ -76,7 +76,7 @@ impl Screen {
             .filter(|it| it.code() != SqlState::OUT_OF_MEMORY)
     }
 
-    /// Takes a row through the steps, for [`Task::push_screened`](crate::Task::push_screened).
+    /// Takes a row through the steps, for [`Subtask::push_screened`](crate::Subtask::push_screened).
     /// Returns `None` if a filter drops it.
     pub fn apply(&mut self, mut row: Vec<Value>) -> query::Result<Option<Vec<Value>>> {
         for step in &self.steps {

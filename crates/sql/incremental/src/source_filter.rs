@@ -34,7 +34,7 @@ struct TestedColumn {
 
 impl SourceFilter {
     /// Returns the filter of a source, unless the view needs all its rows. It needs those of a
-    /// table, because each replaces an earlier one; [`Task::rejects`](crate::Task::rejects) tests
+    /// table, because each replaces an earlier one; [`Subtask::rejects`](crate::Subtask::rejects) tests
     /// them before they are stored.
     pub fn new(plan: &ViewPlan, source: usize, max_memory_bytes: usize) -> Option<Self> {
         let stream = plan.sources().get(source).filter(|it| it.is_append_only)?;

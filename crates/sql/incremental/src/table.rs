@@ -39,8 +39,8 @@ pub(crate) struct Table([u8; Self::PREFIX_BYTES]);
 
 impl Table {
     pub(crate) const PREFIX_BYTES: usize = 3;
-    /// The number that a task uses for its own tables. All operators have lower ones.
-    pub(crate) const TASK: usize = 0xfe00;
+    /// The number that a subtask uses for its own tables. All operators have lower ones.
+    pub(crate) const SUBTASK: usize = 0xfe00;
 
     /// Returns the first tables of an operator.
     pub(crate) fn of<const N: usize>(operator: usize) -> [Self; N] {

@@ -151,7 +151,12 @@ fn rows_come_and_go_with_the_time() {
 fn a_row_is_due_when_it_expires_and_is_then_forgotten() {
     let sql = "SELECT id FROM events WHERE to_timestamp(n) > now() - interval '1 hour'";
     let mut cluster = Cluster::new(&plan(sql, 1), None);
-    let next_due = |cluster: &Cluster| cluster.workers.values().find_map(|it| it.task.next_due());
+    let next_due = |cluster: &Cluster| {
+        cluster
+            .workers
+            .values()
+            .find_map(|it| it.subtask.next_due())
+    };
 
     cluster
         .run_epoch(&[update("events", [1, 3600], 0.0, 1)], HOUR)
@@ -252,7 +257,7 @@ fn a_change_costs_the_same_at_ten_times_the_size() {
 }
 
 #[test]
-fn a_group_or_partition_beyond_the_memory_limit_stops_the_task() {
+fn a_group_or_partition_beyond_the_memory_limit_stops_the_subtask() {
     for sql in [
         "SELECT array_agg(n) FROM events",
         "SELECT rank() OVER (ORDER BY n) FROM events",

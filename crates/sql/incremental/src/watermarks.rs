@@ -19,7 +19,7 @@
 //!
 //! The row with 115 is not before the watermark, but it is too far behind its own partition.
 //!
-//! In a *derived* topic, which a query or a view writes, one task can be hours ahead of another within
+//! In a *derived* topic, which a query or a view writes, one subtask can be hours ahead of another within
 //! a partition. So a time counts there only once it is *settled*: the writers have worked off all
 //! that they had when that time was seen, and their results are read.
 use serde::{Deserialize, Serialize};

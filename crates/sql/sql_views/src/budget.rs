@@ -97,7 +97,7 @@ pub(crate) fn check_growth(
 
     let busiest = stages
         .iter()
-        .flat_map(|stage| stage.task.output_rows())
+        .flat_map(|stage| stage.subtask.output_rows())
         .filter_map(|(step, rows)| Some((rows, job.plan.explain_growing(step)?)))
         .max();
     let operator = match busiest {

@@ -20,7 +20,7 @@ use streams::WorkerContext;
 /// Comes before the JSON, so that release 0.2.0 stops, and does not take chunks for an empty state.
 const CHUNKS_PREFIX: &[u8] = b"chunks:";
 
-/// A worker reads no further chunk in an epoch that has so many of its records.
+/// A worker reads no further batch in an epoch that has so many of its records.
 const MAX_EPOCH_RECORDS: usize = 50_000;
 /// Events wait in memory for the end of their epoch, so a sink takes fewer.
 const MAX_EPOCH_EVENTS: usize = 8000;

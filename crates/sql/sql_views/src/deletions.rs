@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, sync::Arc};
 /// Covers records that are on their way to a broker, and the difference between servers' clocks.
 const MIN_RETENTION_MS: i64 = 60_000;
 /// So many deletions are forgotten between two chances to commit.
-const CHUNK_DELETIONS: usize = 1024;
+const BATCH_DELETIONS: usize = 1024;
 
 /// How long the deletion of a key hides older rows in other partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,7 +53,7 @@ pub(crate) struct Deletions {
     reached: Arc<Horizon>,
     /// No index has entries before its key here. A scan would be slow over those that are removed.
     starts: BTreeMap<ExpiryIndex, Bytes>,
-    /// How many deletions this epoch may forget beyond its first chunk. So the expiry outpaces new
+    /// How many deletions this epoch may forget beyond its first batch. So the expiry outpaces new
     /// deletions, and yet those of a whole backfill do not hold up one epoch.
     budget: usize,
 }
@@ -99,10 +99,10 @@ impl Deletions {
     ) -> Result<bool> {
         let mut count = 0;
         for (index, before_ms) in self.expired(read_until_ms) {
-            count += self.forget_chunk(index, before_ms, context)?;
+            count += self.forget_batch(index, before_ms, context)?;
         }
 
-        self.budget = if count < CHUNK_DELETIONS {
+        self.budget = if count < BATCH_DELETIONS {
             0
         } else {
             self.budget.saturating_sub(count)
@@ -129,7 +129,7 @@ impl Deletions {
     }
 
     /// Returns how many entries it has removed from the index.
-    fn forget_chunk(
+    fn forget_batch(
         &mut self,
         index: ExpiryIndex,
         before_ms: i64,
@@ -144,7 +144,7 @@ impl Deletions {
             return Ok(0);
         }
 
-        let entries = context.scan(start, &end, CHUNK_DELETIONS)?;
+        let entries = context.scan(start, &end, BATCH_DELETIONS)?;
         for (key, deletion) in &entries {
             // The key may have a row again, or a later deletion.
             let table_key = key.get(end.len()..).ok_or(Error::Damaged)?;
@@ -154,7 +154,7 @@ impl Deletions {
             context.delete(key)?;
         }
 
-        *start = match entries.get(CHUNK_DELETIONS - 1) {
+        *start = match entries.get(BATCH_DELETIONS - 1) {
             Some((last, _)) => last.clone().into(),
             None => end,
         };

@@ -151,9 +151,9 @@ pub(crate) struct EventTime {
     needs_new_ends: bool,
     /// It does not ask the brokers before this time.
     next_listing: Instant,
-    /// The server's clock for the chunk that is being read.
+    /// The server's clock for the batch that is being read.
     read_ms: i64,
-    /// The late records of the chunk that is being read.
+    /// The late records of the batch that is being read.
     late: Vec<(LateRecord, Option<Bytes>)>,
     /// The size of those that were written since the last report.
     unreported_late_bytes: usize,
@@ -203,11 +203,11 @@ impl EventTime {
         self.advance(&Times::default(), now_ms);
     }
 
-    /// Must precede the rows of each chunk, because a topic can get a writer at any time.
-    pub(crate) fn begin_chunk(&mut self, source: usize, now_ms: i64) {
+    /// Must precede the rows of each batch, because a topic can get a writer at any time.
+    pub(crate) fn begin_batch(&mut self, source: usize, now_ms: i64) {
         debug_assert!(
             self.late.is_empty(),
-            "the late records of a chunk are written before the next one is read"
+            "the late records of a batch are written before the next one is read"
         );
 
         self.read_ms = now_ms;

@@ -1,7 +1,7 @@
 //! Runs the plan of a materialized view as an application of Streams.
 //!
 //! A view has a fixed number of workers. Each reads some partitions of the sources, and runs one
-//! task of every stage of the plan. They go through one *epoch* at a time:
+//! subtask of every stage of the plan. They go through one *epoch* at a time:
 //!
 //! 1. A worker with new records starts the epoch, and the others join when they hear of it. Each
 //!    takes what it has fetched. The changes of tables go to the owner of their key.
@@ -14,9 +14,9 @@
 //!
 //! ```text
 //!            sources          stage 0                stage 1
-//! worker 0   partition 0 ───► task ───┐         ┌──► task ───┬─► publisher ─┬─► the view's topic
+//! worker 0   partition 0 ───► subtask ┐         ┌──► subtask ┬─► publisher ─┬─► the view's topic
 //!                                     ├─────────┤            │              └─► result log
-//! worker 1   partition 1 ───► task ───┘         └──► task ───┘
+//! worker 1   partition 1 ───► subtask ┘         └──► subtask ┘
 //!                                      exchange
 //! ```
 //!

@@ -35,7 +35,7 @@ use streams::{InputRecord, WorkerContext, WorkerInput};
 use table::Follower;
 
 /// So many records of a partition are read for each thread, before the stages run.
-const CHUNK_RECORDS: usize = 2048;
+const BATCH_RECORDS: usize = 2048;
 /// Each checkpoint has the keys of unreadable rows, so more of them stop the view.
 const MAX_UNREADABLE_ROWS: usize = 10_000;
 
@@ -306,7 +306,7 @@ impl Sources {
 
     /// Reads some records of the next input that has any, and returns their number. No stage may
     /// be paused.
-    pub(crate) fn read_chunk(
+    pub(crate) fn read_batch(
         &mut self,
         context: &mut Context<'_, '_>,
         stages: &mut [Stage],
@@ -345,13 +345,13 @@ impl Sources {
 
         for source in self.readers[index].clone() {
             self.event_time
-                .begin_chunk(source, context.task.wall_time());
+                .begin_batch(source, context.task.wall_time());
             let mut rows = self.read(source, partition, &records, exchange)?;
-            let task = &mut stages[source].task;
+            let subtask = &mut stages[source].subtask;
             match &self.screens[source] {
-                Some(screen) if self.job.sink().is_some() => task.push_screened(screen, rows),
-                _ => task.push_all(&mut rows, context, |row, task, _| {
-                    task.push_source(std::mem::take(row), 1);
+                Some(screen) if self.job.sink().is_some() => subtask.push_screened(screen, rows),
+                _ => subtask.push_all(&mut rows, context, |row, subtask, _| {
+                    subtask.push_source(std::mem::take(row), 1);
                     Ok(())
                 })?,
             }
@@ -381,7 +381,7 @@ impl Sources {
         inputs: &mut [WorkerInput<'_>],
         is_completing: bool,
     ) -> Result<Vec<InputRecord>> {
-        let limit = CHUNK_RECORDS * cores::threads(&self.job);
+        let limit = BATCH_RECORDS * cores::threads(&self.job);
         let mut records = Vec::with_capacity(inputs[index].waiting().min(limit));
         while records.len() < limit
             && self.may_read(index, inputs, is_completing)

@@ -1,4 +1,4 @@
-//! Connects the tasks of `incremental` with a worker's store and its exchange.
+//! Connects the subtasks of `incremental` with a worker's store and its exchange.
 use super::{
     budget::size_of_row,
     encoding::Area,
@@ -14,7 +14,7 @@ use super::{
     store::{Context, host_error},
 };
 use host::random_seed;
-use incremental::{Job, KeptRows, Output, Progress, Refill, Sink, State, Task};
+use incremental::{Job, KeptRows, Output, Progress, Refill, Sink, State, Subtask};
 use query::{SqlState, Value};
 use std::{
     sync::Arc,
@@ -24,22 +24,22 @@ use std::{
 type OperatorResult<T> = std::result::Result<T, incremental::Error>;
 type Page = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// A task pauses after so much output or time, so that its worker can commit.
+/// A subtask pauses after so much output or time, so that its worker can commit.
 const MAX_RUN_BYTES: usize = 4 << 20;
 const MAX_RUN_TIME: Duration = Duration::from_millis(500);
 
-/// One worker's task of a stage.
+/// One worker's subtask of a stage.
 pub(crate) struct Stage {
     job: Arc<ViewJob>,
     number: usize,
     /// It must run after each change, and before the step ends.
-    pub task: Task,
+    pub subtask: Subtask,
     /// Whether it must run again before it takes more rows.
     pub is_paused: bool,
     /// Whether it has run since it was last saved.
     has_run: bool,
     is_repeatable: bool,
-    /// Whether it keeps its partial aggregates between chunks. Those of a stream retract nothing, so
+    /// Whether it keeps its partial aggregates between batches. Those of a stream retract nothing, so
     /// other rows may overtake them.
     keeps_sums: bool,
     /// The values that did not fit the view's topic, since the worker last took this count.
@@ -60,7 +60,7 @@ impl Stage {
         Ok(Self {
             job: Arc::clone(job),
             number,
-            task: Task::open(
+            subtask: Subtask::open(
                 &job.plan,
                 number,
                 partition,
@@ -82,14 +82,14 @@ impl Stage {
         exchange: &mut Exchange,
     ) -> Result<()> {
         if !self.is_repeatable {
-            self.task
+            self.subtask
                 .set_moment(context.task.wall_time() * 1000, random_seed());
         }
 
         let run = if self.keeps_sums {
-            Task::run_keeping_sums
+            Subtask::run_keeping_sums
         } else {
-            Task::run
+            Subtask::run
         };
         self.is_paused = self.with_host(context, exchange, run)? == Progress::Paused;
         self.has_run = true;
@@ -103,7 +103,7 @@ impl Stage {
         exchange: &mut Exchange,
     ) -> Result<()> {
         if self.keeps_sums && self.has_run {
-            self.with_host(context, exchange, Task::flush)?;
+            self.with_host(context, exchange, Subtask::flush)?;
         }
         Ok(())
     }
@@ -112,7 +112,7 @@ impl Stage {
         &mut self,
         context: &mut Context<'_, '_>,
         exchange: &mut Exchange,
-        work: fn(&mut Task, &mut dyn State, &mut dyn Sink) -> OperatorResult<T>,
+        work: fn(&mut Subtask, &mut dyn State, &mut dyn Sink) -> OperatorResult<T>,
     ) -> Result<T> {
         let mut sink = StageSink {
             job: &self.job,
@@ -125,10 +125,10 @@ impl Stage {
             began: Instant::now(),
         };
         let mut state = StageState::new(self.number, context);
-        Ok(work(&mut self.task, &mut state, &mut sink)?)
+        Ok(work(&mut self.subtask, &mut state, &mut sink)?)
     }
 
-    /// See [`Task::withdraw`].
+    /// See [`Subtask::withdraw`].
     pub(crate) fn withdraw(
         &mut self,
         successor: &incremental::ViewPlan,
@@ -137,11 +137,11 @@ impl Stage {
     ) -> Result<Option<Vec<u8>>> {
         let mut state = StageState::new(self.number, context);
         Ok(self
-            .task
+            .subtask
             .withdraw([&self.job.plan, successor], cursor, &mut state)?)
     }
 
-    /// See [`Task::kept_rows`].
+    /// See [`Subtask::kept_rows`].
     pub(crate) fn kept_rows(
         &mut self,
         refill: Refill,
@@ -149,21 +149,26 @@ impl Stage {
         context: &mut Context<'_, '_>,
     ) -> Result<KeptRows> {
         let mut state = StageState::new(self.number, context);
-        Ok(self.task.kept_rows(refill, cursor, &mut state)?)
+        Ok(self.subtask.kept_rows(refill, cursor, &mut state)?)
     }
 
     /// Stores its unfinished work, because the worker commits. [`Self::send_sums`] must come first.
     pub(crate) fn save(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
         if std::mem::take(&mut self.has_run) {
             let number = self.number;
-            self.task.save(&mut StageState::new(number, context))?;
+            self.subtask.save(&mut StageState::new(number, context))?;
         }
         Ok(())
     }
 
     /// Returns the first millisecond in which `now()` changes one of its rows.
     pub(crate) fn due_ms(&self) -> Option<i64> {
-        Some(self.task.next_due()?.saturating_add(999).div_euclid(1000))
+        Some(
+            self.subtask
+                .next_due()?
+                .saturating_add(999)
+                .div_euclid(1000),
+        )
     }
 }
 

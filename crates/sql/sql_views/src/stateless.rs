@@ -12,7 +12,7 @@ use std::{sync::Arc, time::Instant};
 use streams::{BoxError, Worker, WorkerContext, WorkerStep};
 
 /// It looks at the clock, and turns to its next partition, after so many records.
-const CHUNK_RECORDS: usize = 256;
+const BATCH_RECORDS: usize = 256;
 
 /// A step ends after so much output, which is then sent while it is still in the processor's cache.
 const MAX_STEP_BYTES: usize = 512 << 10;
@@ -52,7 +52,7 @@ impl StatelessWorker {
     }
 
     /// Takes some records of the next input that has any. Returns whether there was one.
-    fn read_chunk(&mut self, task: &mut WorkerContext<'_>) -> Result<bool> {
+    fn read_batch(&mut self, task: &mut WorkerContext<'_>) -> Result<bool> {
         let mut turns = (self.next_input..self.readers.len()).chain(0..self.next_input);
         let Some(index) = turns.find(|it| task.sources[*it].waiting() > 0) else {
             return Ok(false);
@@ -61,7 +61,7 @@ impl StatelessWorker {
 
         let input = &mut task.sources[index];
         let partition = input.partition().partition;
-        for record in std::iter::from_fn(|| input.take()).take(CHUNK_RECORDS) {
+        for record in std::iter::from_fn(|| input.take()).take(BATCH_RECORDS) {
             self.processor
                 .process(&self.readers[index], partition, &record)?;
             if self.processor.outbox.bytes() > MAX_STEP_BYTES {
@@ -81,7 +81,7 @@ impl Worker for StatelessWorker {
         // The first commit tells all servers that it runs, also if it has no records.
         let mut step = WorkerStep::default();
         step.has_worked = self.offsets < known_offsets(task);
-        while self.read_chunk(task)? {
+        while self.read_batch(task)? {
             step.has_worked = true;
             if task.is_out_of_time() || self.processor.outbox.bytes() > MAX_STEP_BYTES {
                 step.next_step = Some(now_ms);

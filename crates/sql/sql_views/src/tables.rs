@@ -10,7 +10,7 @@ use super::{
     job::EncodedRow,
     store::{Context, host_error, successor},
 };
-use incremental::{KeptRows, State, Task, ViewPlan, decode_row, encode_row};
+use incremental::{KeptRows, State, Subtask, ViewPlan, decode_row, encode_row};
 use std::borrow::Cow;
 
 const DELETION: u8 = 0;
@@ -172,12 +172,12 @@ fn stored_page(
     Ok(state.scan(cursor.max(&first), &end, PAGE_ENTRIES)?)
 }
 
-/// The stored rows of one source, and the task that gets their changes.
+/// The stored rows of one source, and the subtask that gets their changes.
 pub(crate) struct StoredTable<'a> {
     pub source: usize,
     /// Whether another partition can have an older row of a key, now or after the topic has grown.
     pub is_contested: bool,
-    pub task: &'a mut Task,
+    pub subtask: &'a mut Subtask,
     pub deletions: &'a mut Deletions,
 }
 
@@ -204,9 +204,10 @@ impl StoredTable<'_> {
             upserts,
             deletion: None,
         }));
-        self.task.push_all(&mut keys, context, |key, task, state| {
-            key.apply(task, state).map_err(host_error)
-        })?;
+        self.subtask
+            .push_all(&mut keys, context, |key, subtask, state| {
+                key.apply(subtask, state).map_err(host_error)
+            })?;
 
         for key in keys {
             if let Some((deletion, retention)) = key.deletion {
@@ -236,7 +237,7 @@ impl KeyUpserts<'_> {
         Area::Table.key(self.source, self.upserts[0].0)
     }
 
-    fn apply(&mut self, task: &mut Task, state: &mut dyn State) -> Result<()> {
+    fn apply(&mut self, subtask: &mut Subtask, state: &mut dyn State) -> Result<()> {
         let key = self.stored_key();
         let stored = state.get(&key)?;
         let old = stored.as_deref().map(Version::read).transpose()?;
@@ -246,7 +247,7 @@ impl KeyUpserts<'_> {
             self.deletion = Some((deletion.bytes, retention));
         }
 
-        match self.push_difference(task, old, outcome)?.as_deref() {
+        match self.push_difference(subtask, old, outcome)?.as_deref() {
             new if new == stored.as_deref() => {}
             Some(new) => state.put(&key, new)?,
             None => state.delete(&key)?,
@@ -254,10 +255,10 @@ impl KeyUpserts<'_> {
         Ok(())
     }
 
-    /// Gives the change of a key to the task, and returns what to store.
+    /// Gives the change of a key to the subtask, and returns what to store.
     fn push_difference<'v>(
         &self,
-        task: &mut Task,
+        subtask: &mut Subtask,
         old: Option<Version<'v>>,
         outcome: Outcome<'v>,
     ) -> Result<Option<Cow<'v, [u8]>>> {
@@ -271,14 +272,14 @@ impl KeyUpserts<'_> {
         let [old_row, new_row] = [old, new].map(|version| version?.row);
         if old_row != new_row {
             if let Some(row) = old_row {
-                task.push_source(decode_row(row)?, -1);
+                subtask.push_source(decode_row(row)?, -1);
             }
             if let Some(row) = new_row {
                 let mut row = decode_row(row)?;
-                if task.rejects(&mut row) {
+                if subtask.rejects(&mut row) {
                     return Ok(new.filter(|_| self.is_contested).map(Version::rejected));
                 }
-                task.push_source(row, 1);
+                subtask.push_source(row, 1);
             }
         }
         Ok(new.map(|version| Cow::Borrowed(version.bytes)))

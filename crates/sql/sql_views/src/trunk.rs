@@ -72,9 +72,9 @@ impl TrunkWriter {
 
         // No branch would take the changes before the first snapshot.
         if self.snapshot_offset.is_some() {
-            for chunk in rows.chunks(MAX_RECORD_CHANGES) {
+            for changes in rows.chunks(MAX_RECORD_CHANGES) {
                 let mut part = Vec::new();
-                for &(bytes, weight) in chunk {
+                for &(bytes, weight) in changes {
                     append_to_pack(&mut part, 0, bytes, weight);
                 }
                 self.write(job, Kind::Changes, part.into(), context);

@@ -148,8 +148,8 @@ impl Epochs {
         lookup_wait.restore(&control.report, latest.lookups_accepted_ms);
         let watermarks = sources.event_time.watermarks(&control.barrier.times);
         for stage in &mut stages {
-            stage.task.set_watermarks(&watermarks);
-            stage.task.set_deletion(control.barrier.due_deletion());
+            stage.subtask.set_watermarks(&watermarks);
+            stage.subtask.set_deletion(control.barrier.due_deletion());
         }
 
         Ok(Self {
@@ -375,13 +375,13 @@ impl Epochs {
                     let mut table = StoredTable {
                         source: number,
                         is_contested: matches!(source.format, SourceFormat::Records(_)),
-                        task: &mut stage.task,
+                        subtask: &mut stage.subtask,
                         deletions: &mut self.deletions,
                     };
                     table.apply(rows.map(|(upsert, _)| upsert), context)?;
                 } else {
                     for (row, weight) in rows {
-                        stage.task.push(row, weight)?;
+                        stage.subtask.push(row, weight)?;
                     }
                 }
             }
@@ -569,7 +569,7 @@ impl Epochs {
                 return Ok(Turn::Queued);
             }
 
-            let count = self.sources.read_chunk(
+            let count = self.sources.read_batch(
                 context,
                 &mut self.stages,
                 &mut self.exchange,
@@ -763,15 +763,17 @@ impl Epochs {
 
             // A later stage gets the retractions before its own end.
             for stage in &mut self.stages {
-                stage.task.set_deletion(barrier.due_deletion());
+                stage.subtask.set_deletion(barrier.due_deletion());
             }
         }
 
         let stage = &mut self.stages[barrier.ended_stages];
         stage
-            .task
+            .subtask
             .set_watermarks(&event_time.watermarks(&barrier.times));
-        stage.task.end_epoch(barrier.time_ms.saturating_mul(1000));
+        stage
+            .subtask
+            .end_epoch(barrier.time_ms.saturating_mul(1000));
         barrier.ended_stages += 1;
 
         self.control.phase = Phase::Draining;

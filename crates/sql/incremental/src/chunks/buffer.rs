@@ -27,12 +27,12 @@ pub(super) struct Buffer {
 struct Slot {
     head: [u64; 2],
     span: Span,
-    journal: Journaled,
+    wal: Logged,
 }
 
-/// What the journal has of a key.
+/// What the WAL has of a key.
 #[derive(Clone, Copy, PartialEq)]
-enum Journaled {
+enum Logged {
     Nothing,
     Outdated,
     Current,
@@ -105,14 +105,11 @@ impl Buffer {
         }
     }
 
-    /// Passes on the versions that the journal lacks.
+    /// Passes on the versions that the WAL lacks.
     pub(super) fn take_unsaved(&mut self, mut save: impl FnMut(Version<'_>)) {
         for leaf in &mut self.leaves {
-            for slot in leaf
-                .iter_mut()
-                .filter(|it| it.journal != Journaled::Current)
-            {
-                slot.journal = Journaled::Current;
+            for slot in leaf.iter_mut().filter(|it| it.wal != Logged::Current) {
+                slot.wal = Logged::Current;
                 save(slot.span.version(&self.bytes));
             }
         }
@@ -142,7 +139,7 @@ impl Buffer {
         let slot = Slot {
             head: head_of(version.key),
             span: append(version, &mut self.bytes),
-            journal: Journaled::Nothing,
+            wal: Logged::Nothing,
         };
         let leaf = &mut self.leaves[place.leaf];
         leaf.insert(place.slot, slot);
@@ -163,8 +160,8 @@ impl Buffer {
         );
 
         version.hides_older = slot.span.hides_older;
-        if slot.journal != Journaled::Nothing {
-            slot.journal = Journaled::Outdated;
+        if slot.wal != Logged::Nothing {
+            slot.wal = Logged::Outdated;
         } else if version.is_void() {
             return self.remove(place);
         }

@@ -53,8 +53,8 @@ impl ChunkState<'_> {
 
         let written = Vec::from_iter(forks.into_iter().map(|it| (it.top, it.live_bytes)));
         for (top, live_after) in written {
-            let grown = self.store.manifest.live_bytes + live_after;
-            self.store.manifest.live_bytes = grown.checked_sub(live_before).ok_or(DAMAGED)?;
+            let grown = self.store.run_list.live_bytes + live_after;
+            self.store.run_list.live_bytes = grown.checked_sub(live_before).ok_or(DAMAGED)?;
             self.store.top.absorb(&top);
             self.note_write()?;
         }
@@ -75,7 +75,7 @@ impl Fork<'_> {
         Layers {
             top: &mut self.top,
             lower: Some(&self.store.top.buffer),
-            runs: &self.store.manifest.runs,
+            runs: &self.store.run_list.runs,
             live_bytes: &mut self.live_bytes,
             space: &mut self.space,
             cache: &self.store.cache,
@@ -125,10 +125,10 @@ impl State for SharedSpace<'_> {
     }
 
     fn scan(&mut self, _: &[u8], _: &[u8], _: usize) -> Result<Vec<Entry>> {
-        unreachable!("the manifest names all chunks")
+        unreachable!("the run list names all chunks")
     }
 
     fn scan_backward(&mut self, _: &[u8], _: &[u8], _: usize) -> Result<Vec<Entry>> {
-        unreachable!("the manifest names all chunks")
+        unreachable!("the run list names all chunks")
     }
 }

@@ -15,7 +15,7 @@ use super::{
     block::Version,
     buffer::{Buffer, Place, Search},
     cursor::{Direction, MergedRuns},
-    run::{Chunks, LAST_FENCE, PinnedSegments, Run},
+    run::{Chunks, LAST_SEPARATOR, PinnedSegments, Run},
 };
 use crate::host::{Entry, Result, State};
 use std::{iter::Peekable, ops::Range};
@@ -76,8 +76,8 @@ impl Layers<'_> {
     /// An empty value deletes the key. Returns whether that has changed anything.
     pub(super) fn write(&mut self, key: &[u8], value: &[u8]) -> Result<bool> {
         debug_assert!(
-            value.is_empty() || key < LAST_FENCE,
-            "no key begins with 0xff, which is the last fence of each run"
+            value.is_empty() || key < LAST_SEPARATOR,
+            "no key begins with 0xff, which is the last separator of each run"
         );
 
         let old = match self.top.last_lookup.take() {

@@ -16,8 +16,8 @@
 use super::{
     DAMAGED,
     cursor::{MergedRuns, Position},
-    manifest::{Manifest, Merge},
     run::{Chunks, Run, SEGMENT_BYTES, SegmentWriter},
+    run_list::{Merge, RunList},
 };
 use crate::host::{Result, State};
 
@@ -31,37 +31,37 @@ const MIN_RUN_BYTES: usize = SEGMENT_BYTES / 4;
 const MAX_SPACE_AMPLIFICATION: usize = 2;
 
 /// Does one step of the newest merge, which is the smallest. Returns whether there was any.
-pub(super) fn advance(manifest: &mut Manifest, space: &mut dyn State) -> Result<bool> {
-    if let Some(first_input) = next_merge(manifest) {
-        begin(manifest, first_input);
+pub(super) fn advance(run_list: &mut RunList, space: &mut dyn State) -> Result<bool> {
+    if let Some(first_input) = next_merge(run_list) {
+        begin(run_list, first_input);
     }
-    let Some(mut merge) = manifest.merges.pop() else {
+    let Some(mut merge) = run_list.merges.pop() else {
         return Ok(false);
     };
 
     let inputs = merge.first_input..merge.first_input + merge.positions.len();
-    let runs = manifest.runs.get(inputs.clone()).ok_or(DAMAGED)?;
+    let runs = run_list.runs.get(inputs.clone()).ok_or(DAMAGED)?;
     if write_segment(&mut merge, runs, space)? {
         let output = Some(merge.output).filter(Run::has_segments);
-        manifest
+        run_list
             .obsolete
-            .extend(manifest.runs.splice(inputs, output));
+            .extend(run_list.runs.splice(inputs, output));
     } else {
-        manifest.merges.push(merge);
+        run_list.merges.push(merge);
     }
     Ok(true)
 }
 
 /// Begins to merge a run with all newer ones. None of them may be the input of another merge.
-pub(super) fn begin(manifest: &mut Manifest, first_input: usize) {
+pub(super) fn begin(run_list: &mut RunList, first_input: usize) {
     assert!(
-        first_input >= first_free_run(&manifest.merges),
+        first_input >= first_free_run(&run_list.merges),
         "a run is the input of at most one merge"
     );
 
-    let positions = vec![Position::default(); manifest.runs.len() - first_input];
-    let output = manifest.new_run();
-    manifest.merges.push(Merge {
+    let positions = vec![Position::default(); run_list.runs.len() - first_input];
+    let output = run_list.new_run();
+    run_list.merges.push(Merge {
         first_input,
         positions,
         output,
@@ -69,10 +69,10 @@ pub(super) fn begin(manifest: &mut Manifest, first_input: usize) {
 }
 
 /// Returns the index of a run that should be merged with all newer ones.
-fn next_merge(manifest: &Manifest) -> Option<usize> {
-    let Manifest { runs, merges, .. } = manifest;
+fn next_merge(run_list: &RunList) -> Option<usize> {
+    let RunList { runs, merges, .. } = run_list;
     let total: usize = runs.iter().map(|run| run.bytes).sum();
-    let allowed = MAX_SPACE_AMPLIFICATION * manifest.live_run_bytes + SEGMENT_BYTES;
+    let allowed = MAX_SPACE_AMPLIFICATION * run_list.live_run_bytes + SEGMENT_BYTES;
     if merges.is_empty() && total > allowed {
         return Some(0);
     }

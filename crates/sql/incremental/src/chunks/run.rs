@@ -1,23 +1,23 @@
 //! Sorted versions that never change. This is a stored format.
 //!
-//! A run is cut into *segments*, and those into blocks. The *fence* of each is a short key that lies
-//! after its own keys, and not after any later one. A segment has these chunks:
+//! A run is cut into *segments*, and those into blocks. The *separator* of each is a short key
+//! that lies after its own keys, and not after any later one. A segment has these chunks:
 //!
 //! | part | content |
 //! |---|---|
-//! | 0 | the number of its blocks as a varint, and its fence |
-//! | 1 | its index: a varint, a Bloom filter with so many words, and a block of the blocks' fences |
+//! | 0 | the number of its blocks as a varint, and its separator |
+//! | 1 | its index: a varint, a Bloom filter with so many words, and a block of the blocks' separators |
 //! | from 2 | its blocks |
 //!
-//! A lookup of `cow` takes the first segment, and then the first block, whose fence is greater:
+//! A lookup of `cow` takes the first segment, and then the first block, whose separator is greater:
 //!
 //! ```text
 //!             segment 0                  segment 1
-//! fence       "d"                        0xff
+//! separator   "d"                        0xff
 //!             ┌───────────┬───────────┐  ┌───────────┬───────────┐
 //! blocks      │ ant  bee  │ cat  cow  │  │ dog  duck │ eel       │
 //!             └───────────┴───────────┘  └───────────┴───────────┘
-//! fence        "c"         "d"            "e"         0xff
+//! separator    "c"         "d"            "e"         0xff
 //! ```
 //!
 //! It reads that block only if the segment's filter says that the key may be there.
@@ -25,7 +25,7 @@ use super::{
     DAMAGED,
     block::{Block, BlockWriter, Version, split_length},
     cache::{CacheSlot, Cached, ChunkCache},
-    manifest::segment_key,
+    run_list::segment_key,
 };
 use crate::host::{Result, State};
 use base::varint::write_varint;
@@ -43,7 +43,7 @@ const FIRST_BLOCK_PART: usize = 2;
 
 /// About one in a hundred absent keys then passes a filter.
 const KEYS_PER_FILTER_WORD: usize = 5;
-pub(super) const LAST_FENCE: &[u8] = &[u8::MAX];
+pub(super) const LAST_SEPARATOR: &[u8] = &[u8::MAX];
 
 /// From where chunks are read.
 pub(super) struct Chunks<'a> {
@@ -59,20 +59,20 @@ pub(super) struct Run {
     /// The size of its keys and values.
     pub bytes: usize,
     segment_count: usize,
-    /// They have chunks of their own, so that the manifest stays small.
+    /// They have chunks of their own, so that the run list stays small.
     #[serde(skip)]
     segments: Vec<Segment>,
 }
 
 struct Segment {
-    fence: Vec<u8>,
+    separator: Vec<u8>,
     block_count: usize,
     index: CacheSlot<SegmentIndex>,
 }
 
 struct SegmentIndex {
     filter: Vec<u64>,
-    fences: Block,
+    separators: Block,
     blocks: Vec<CacheSlot<Block>>,
 }
 
@@ -109,7 +109,7 @@ impl Run {
         self.segment_count > 0
     }
 
-    /// Completes a run that was read from the manifest.
+    /// Completes a run that was read from the run list.
     pub(super) fn load_segments(&mut self, space: &mut dyn State) -> Result<()> {
         for number in 0..self.segment_count {
             let header = self.read_part(number, HEADER_PART, space)?;
@@ -118,7 +118,7 @@ impl Run {
                 split_length(&mut rest).filter(|count| (1..=SEGMENT_BYTES).contains(count));
             self.segments.push(Segment {
                 block_count: block_count.ok_or(DAMAGED)?,
-                fence: rest.to_vec(),
+                separator: rest.to_vec(),
                 index: CacheSlot::default(),
             });
         }
@@ -231,10 +231,10 @@ impl Run {
     ) -> Result<Option<&'b mut PinnedSegment>> {
         let has_key = |it: &PinnedSegment| {
             it.run == self.id
-                && key < self.segments[it.segment].fence.as_slice()
+                && key < self.segments[it.segment].separator.as_slice()
                 && self.segments[..it.segment]
                     .last()
-                    .is_none_or(|before| before.fence.as_slice() <= key)
+                    .is_none_or(|before| before.separator.as_slice() <= key)
         };
         if latest.as_ref().is_some_and(has_key) {
             return Ok(latest.as_mut());
@@ -258,7 +258,7 @@ impl Run {
 
     fn segment_of(&self, key: &[u8]) -> usize {
         self.segments
-            .partition_point(|it| it.fence.as_slice() <= key)
+            .partition_point(|it| it.separator.as_slice() <= key)
     }
 
     fn index(&self, segment: usize, chunks: &mut Chunks<'_>) -> Result<Arc<Cached<SegmentIndex>>> {
@@ -309,23 +309,28 @@ impl SegmentIndex {
             word_count.and_then(|count| chunk.split_off(..count.checked_mul(size_of::<u64>())?));
         let (words, _) = words.ok_or(DAMAGED)?.as_chunks();
 
-        let fences = Block::read(chunk)?;
+        let separators = Block::read(chunk)?;
         Ok(Self {
             filter: words.iter().copied().map(u64::from_le_bytes).collect(),
-            blocks: fences.versions().map(|_| CacheSlot::default()).collect(),
-            fences,
+            blocks: separators
+                .versions()
+                .map(|_| CacheSlot::default())
+                .collect(),
+            separators,
         })
     }
 
     fn block_of(&self, segment: usize, key: &[u8]) -> BlockId {
-        let block = self.fences.partition_point(|fence| fence <= key);
+        let block = self
+            .separators
+            .partition_point(|separator| separator <= key);
         BlockId { segment, block }
     }
 
     /// A slot keeps the header of an evicted block allocated.
     fn memory_bytes(&self) -> usize {
         let slots = self.blocks.len() * size_of::<(CacheSlot<Block>, Cached<Block>)>();
-        size_of_val(self.filter.as_slice()) + self.fences.memory_bytes() + slots
+        size_of_val(self.filter.as_slice()) + self.separators.memory_bytes() + slots
     }
 }
 
@@ -334,7 +339,7 @@ pub(super) struct SegmentWriter<'a> {
     run: &'a mut Run,
     block: BlockWriter,
     block_count: usize,
-    fences: BlockWriter,
+    separators: BlockWriter,
     hashes: Vec<u64>,
     last_key: Vec<u8>,
     bytes: usize,
@@ -346,7 +351,7 @@ impl<'a> SegmentWriter<'a> {
             run,
             block: BlockWriter::default(),
             block_count: 0,
-            fences: BlockWriter::default(),
+            separators: BlockWriter::default(),
             hashes: Vec::new(),
             last_key: Vec::new(),
             bytes: 0,
@@ -363,7 +368,7 @@ impl<'a> SegmentWriter<'a> {
             return Ok(());
         }
         if self.block.bytes() > 0 && self.block.bytes() + version.bytes() > BLOCK_BYTES {
-            self.finish_block(self.fence_before(version.key), space)?;
+            self.finish_block(self.separator_before(version.key), space)?;
         }
 
         self.block.push(version);
@@ -379,33 +384,33 @@ impl<'a> SegmentWriter<'a> {
             return Ok(());
         }
 
-        let fence = next_key.map_or(LAST_FENCE, |key| self.fence_before(key));
-        self.finish_block(fence, space)?;
+        let separator = next_key.map_or(LAST_SEPARATOR, |key| self.separator_before(key));
+        self.finish_block(separator, space)?;
         space.put(&self.key(INDEX_PART), &self.index())?;
 
         let mut header = Vec::new();
         write_varint(self.block_count as u64, &mut header);
-        header.extend_from_slice(fence);
+        header.extend_from_slice(separator);
         space.put(&self.key(HEADER_PART), &header)?;
 
         self.run.bytes += self.bytes;
         self.run.segment_count += 1;
         self.run.segments.push(Segment {
-            fence: fence.to_vec(),
+            separator: separator.to_vec(),
             block_count: self.block_count,
             index: CacheSlot::default(),
         });
         Ok(())
     }
 
-    fn finish_block(&mut self, fence: &[u8], space: &mut dyn State) -> Result<()> {
+    fn finish_block(&mut self, separator: &[u8], space: &mut dyn State) -> Result<()> {
         space.put(
             &self.key(FIRST_BLOCK_PART + self.block_count),
             &self.block.finish(),
         )?;
         self.block_count += 1;
-        self.fences.push(Version {
-            key: fence,
+        self.separators.push(Version {
+            key: separator,
             value: &[],
             hides_older: false,
         });
@@ -424,12 +429,12 @@ impl<'a> SegmentWriter<'a> {
         for word in filter {
             chunk.extend_from_slice(&word.to_le_bytes());
         }
-        chunk.extend_from_slice(&self.fences.finish());
+        chunk.extend_from_slice(&self.separators.finish());
         chunk
     }
 
     /// Returns the shortest prefix of the next key that lies after the last one.
-    fn fence_before<'k>(&self, next_key: &'k [u8]) -> &'k [u8] {
+    fn separator_before<'k>(&self, next_key: &'k [u8]) -> &'k [u8] {
         let pairs = self.last_key.iter().zip(next_key);
         let shared = pairs.take_while(|(last, next)| last == next).count();
         next_key.get(..=shared).unwrap_or(next_key)

@@ -40,11 +40,11 @@ impl State for Transaction {
     }
 
     fn scan(&mut self, _: &[u8], _: &[u8], _: usize) -> Result<Vec<Entry>> {
-        unreachable!("the manifest names all chunks")
+        unreachable!("the run list names all chunks")
     }
 
     fn scan_backward(&mut self, _: &[u8], _: &[u8], _: usize) -> Result<Vec<Entry>> {
-        unreachable!("the manifest names all chunks")
+        unreachable!("the run list names all chunks")
     }
 }
 
@@ -178,16 +178,16 @@ impl Process {
         assert_eq!(self.store.live_bytes(), bytes);
     }
 
-    /// Deletes the chunks that the manifest names, which must leave only the journal and itself.
+    /// Deletes the chunks that the run list names, which must leave only the WAL and itself.
     fn check_for_orphans(mut self) {
-        let mut manifest = self.store.manifest;
-        let outputs = manifest.merges.drain(..).map(|merge| merge.output);
-        for mut run in outputs.chain(manifest.runs).chain(manifest.obsolete) {
+        let mut run_list = self.store.run_list;
+        let outputs = run_list.merges.drain(..).map(|merge| merge.output);
+        for mut run in outputs.chain(run_list.runs).chain(run_list.obsolete) {
             while run.has_segments() {
                 run.delete_last_segment(&mut self.space).unwrap();
             }
         }
-        assert!(self.space.chunks.len() <= 1 + manifest.journal_chunks as usize);
+        assert!(self.space.chunks.len() <= 1 + run_list.wal_chunks as usize);
     }
 }
 
@@ -218,7 +218,7 @@ fn a_crash_at_any_point_is_reported_and_leaves_the_last_commit() {
         }
 
         let mut process = restarted(&commit);
-        commits_within_merges += process.store.manifest.merges.len();
+        commits_within_merges += process.store.run_list.merges.len();
         process.check();
         process.check_for_orphans();
     }
@@ -263,7 +263,7 @@ fn runs_stay_few_and_deleted_entries_free_their_chunks() {
             }
 
             while store.maintain(&mut space).unwrap() {}
-            assert!(store.manifest.runs.len() < 25);
+            assert!(store.run_list.runs.len() < 25);
         }
     }
 
@@ -276,7 +276,7 @@ fn runs_stay_few_and_deleted_entries_free_their_chunks() {
 fn a_missing_or_truncated_block_is_an_error() {
     let mut process = restarted(&Commit::default());
     let mut commit = Commit::default();
-    while process.store.manifest.runs.is_empty() {
+    while process.store.run_list.runs.is_empty() {
         process.work(&mut commit, 100).unwrap();
     }
 

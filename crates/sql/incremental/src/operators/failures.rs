@@ -26,7 +26,7 @@ pub(super) struct Failures {
 
 impl Failures {
     pub(super) fn open(state: &mut dyn State) -> Result<Self> {
-        let [_paused_work, counts, changes, named_changes, named_rows] = Table::of(Table::TASK);
+        let [_paused_work, counts, changes, named_changes, named_rows] = Table::of(Table::SUBTASK);
         Ok(Self {
             counts,
             named_rows,

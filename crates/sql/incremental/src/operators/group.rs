@@ -105,7 +105,7 @@ impl Group {
         let totals = Value::Array(self.totals.iter().map(Totals::to_value).collect());
 
         // Release 0.2.0 ignores what follows the lower bounds, and drops it when it changes a group.
-        // So ranks are never out of date, also if a task moves between releases.
+        // So ranks are never out of date, also if a subtask moves between releases.
         let ranks = (self.ranks.iter())
             .flat_map(|(index, ranks)| [Value::Int(*index as i64), ranks.to_value()]);
         let lower_bounds = Value::Array(

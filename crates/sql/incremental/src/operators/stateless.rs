@@ -136,7 +136,7 @@ impl Expand {
         evaluator: &mut RowEvaluator,
     ) -> query::Result<Option<Row>> {
         if self.running.is_empty() {
-            // A task that was opened after a pause skips the rows that were already emitted.
+            // A subtask that was opened after a pause skips the rows that were already emitted.
             for call in &self.calls {
                 let series = evaluator.series(call, &mut change.row)?;
                 self.running

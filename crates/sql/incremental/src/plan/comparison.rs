@@ -28,7 +28,7 @@ impl ViewPlan {
     fn without_unread_columns(&self) -> Self {
         let mut content = Content::clone(&self.declared().0);
         if self.is_stateless() {
-            // Any number of tasks gives the same events.
+            // Any number of subtasks gives the same events.
             content.partitions = 1;
         }
 

@@ -7,7 +7,7 @@
 //!
 //! A step may change if its input is append-only, because no old row is ever retracted through it.
 //! Steps with state keep their kinds, their keys and their columns. The tail may change because the
-//! aggregation [withdraws](crate::Task::withdraw) its groups, and emits them again. Rows that only
+//! aggregation [withdraws](crate::Subtask::withdraw) its groups, and emits them again. Rows that only
 //! the result still has, such as closed windows, are *carried* over column by column.
 //!
 //! A continuation is *exact* if its result is that of its query over all records, so that nothing
@@ -389,7 +389,7 @@ impl Comparison<'_> {
         all_pairs(&old_inputs, &self.new.inputs(now), Flow::chooses_like)
     }
 
-    /// Lets each row reach the task that has counted its earlier copies.
+    /// Lets each row reach the subtask that has counted its earlier copies.
     fn keep_last_route(&self, steps: &mut [Step]) -> Result<(), Misfit> {
         let old = self.old.result();
         let new = self.new.result();
@@ -399,7 +399,7 @@ impl Comparison<'_> {
             return Ok(());
         }
 
-        // A graft has brought all rows to the first task.
+        // A graft has brought all rows to the first subtask.
         let gather = Route::Hash(Vec::new());
         match &mut steps[steps.len() - 2].kind {
             StepKind::Exchange(route) if old.route.as_ref() == Some(&gather) => {

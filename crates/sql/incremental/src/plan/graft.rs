@@ -49,7 +49,7 @@ impl Graft {
 pub struct Refill {
     /// Who has them.
     pub origin: RefillOrigin,
-    /// The stage whose task takes them.
+    /// The stage whose subtask takes them.
     pub stage: usize,
     /// The first new step.
     pub(crate) step: usize,
@@ -58,7 +58,7 @@ pub struct Refill {
 /// Where the rows of a [`Refill`] are.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum RefillOrigin {
-    /// In the state of each task; see [`Task::kept_rows`](crate::Task::kept_rows).
+    /// In the state of each subtask; see [`Subtask::kept_rows`](crate::Subtask::kept_rows).
     Operator,
     /// Among the rows that the caller keeps of the stage's source.
     Table,
@@ -238,7 +238,7 @@ impl Layout {
         });
     }
 
-    /// Brings all rows to the first task of the last stage.
+    /// Brings all rows to the first subtask of the last stage.
     fn gather(&mut self, body_end: usize, publish: &Step) {
         let gather = StepKind::Exchange(Route::Hash(Vec::new()));
         let mut tail = self.steps[body_end..].iter_mut();

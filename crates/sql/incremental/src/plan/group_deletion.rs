@@ -78,7 +78,7 @@ impl GroupMatcher {
 }
 
 impl ViewPlan {
-    /// Fails unless its tasks can remove the groups of a condition over its columns.
+    /// Fails unless its subtasks can remove the groups of a condition over its columns.
     pub fn check_deletion(&self, condition: &Expression) -> Result<(), Undeletable> {
         match self.grouping_steps(condition) {
             // No other choice of columns would help a plan that takes no condition at all.

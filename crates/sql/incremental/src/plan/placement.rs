@@ -39,7 +39,7 @@ struct Location {
 }
 
 impl Location {
-    fn is_in_one_task(&self) -> bool {
+    fn is_in_one_subtask(&self) -> bool {
         self.partitionings.iter().any(Vec::is_empty)
     }
 
@@ -47,7 +47,7 @@ impl Location {
         matches!(route, Route::Hash(columns) if self.partitionings.contains(columns))
     }
 
-    /// Returns a route for an operator that can have any row in any task.
+    /// Returns a route for an operator that can have any row in any subtask.
     fn any_route(&self) -> Route {
         let known = self.partitionings.first().cloned();
         Route::Hash(known.unwrap_or_else(|| (0..self.width).collect()))
@@ -153,7 +153,7 @@ impl<'a> Placer<'a> {
     }
 
     fn finish(self, last_stage: usize) -> query::Result<Layout> {
-        if self.steps.len() >= Table::TASK {
+        if self.steps.len() >= Table::SUBTASK {
             let message =
                 "the view has too many operators; split it into several materialized views";
             return Err(query::Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
@@ -223,7 +223,7 @@ impl<'a> Placer<'a> {
             let node = &self.graph.nodes[inputs[side]];
             (
                 !node.is_unique_in(&[]),
-                !self.locations[inputs[side]].is_in_one_task(),
+                !self.locations[inputs[side]].is_in_one_subtask(),
                 node.is_append_only,
             )
         };
@@ -232,10 +232,10 @@ impl<'a> Placer<'a> {
         self.broadcast_routes(inputs, usize::from(!copies_left))
     }
 
-    /// Returns routes on which each task gets all rows of the input `copied`.
+    /// Returns routes on which each subtask gets all rows of the input `copied`.
     fn broadcast_routes(&self, inputs: &[usize], copied: usize) -> Vec<Route> {
         let other = &self.locations[inputs[1 - copied]];
-        if self.partitions == 1 || other.is_in_one_task() {
+        if self.partitions == 1 || other.is_in_one_subtask() {
             return vec![Route::Hash(Vec::new()); 2];
         }
         let mut routes = vec![other.any_route()];
@@ -248,7 +248,7 @@ impl<'a> Placer<'a> {
         if self.partitions == 1
             || inputs
                 .iter()
-                .all(|input| self.locations[*input].is_in_one_task())
+                .all(|input| self.locations[*input].is_in_one_subtask())
         {
             return vec![Route::Hash(Vec::new()); inputs.len()];
         }
@@ -368,7 +368,7 @@ fn hashed_columns(route: &Route) -> Option<Vec<usize>> {
     }
 }
 
-/// Returns the partitionings after an operation that leaves each row in its task.
+/// Returns the partitionings after an operation that leaves each row in its subtask.
 fn passed_through(operation: &Operation, partitionings: &[Vec<usize>]) -> Vec<Vec<usize>> {
     map_columns(partitionings, &|column| match operation {
         Operation::Map(expressions) => expressions

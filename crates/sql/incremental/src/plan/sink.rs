@@ -351,15 +351,18 @@ impl ViewPlan {
             .at(times, &mut self.evaluator(usize::MAX))
     }
 
-    /// Returns a stateless plan for another number of tasks.
+    /// Returns a stateless plan for another number of subtasks.
     #[must_use]
     pub fn with_partitions(mut self, partitions: u32) -> Self {
-        assert!(self.is_stateless(), "routes depend on the number of tasks");
+        assert!(
+            self.is_stateless(),
+            "routes depend on the number of subtasks"
+        );
         Arc::make_mut(&mut self.0).partitions = partitions;
         self
     }
 
-    /// Whether a task expects an origin before the columns of this source.
+    /// Whether a subtask expects an origin before the columns of this source.
     pub fn takes_origins(&self, source: usize) -> bool {
         let scan = StepKind::Compute(Operation::Scan(source));
         self.0

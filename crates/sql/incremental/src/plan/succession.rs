@@ -7,7 +7,7 @@ use query::{
 
 impl ViewPlan {
     /// Whether it can take the state of an earlier plan over, between two epochs and after
-    /// [`Task::withdraw`](crate::Task::withdraw). The caller compares the topics of their sources.
+    /// [`Subtask::withdraw`](crate::Subtask::withdraw). The caller compares the topics of their sources.
     pub fn can_succeed(&self, earlier: &Self) -> bool {
         let has_same_frame = self.zone_after(earlier).is_some()
             && self.partitions() == earlier.partitions()

@@ -31,17 +31,17 @@ fn an_epoch_between_two_commits_stores_only_its_outcome() {
     last.store.accesses = 0;
 
     for _ in 0..10 {
-        source.task.push_source(vec![7.into()], 1);
-        source.task.run(&mut source.store, &mut host).unwrap();
+        source.subtask.push_source(vec![7.into()], 1);
+        source.subtask.run(&mut source.store, &mut host).unwrap();
         let Some(crate::Output::Send { row, weight, .. }) = host.outputs.pop() else {
             panic!("the row goes to the next stage")
         };
-        last.task.push(&row, weight).unwrap();
-        last.task.run(&mut last.store, &mut host).unwrap();
+        last.subtask.push(&row, weight).unwrap();
+        last.subtask.run(&mut last.store, &mut host).unwrap();
     }
-    last.task.end_epoch(0);
-    last.task.run(&mut last.store, &mut host).unwrap();
-    last.task.save(&mut last.store).unwrap();
+    last.subtask.end_epoch(0);
+    last.subtask.run(&mut last.store, &mut host).unwrap();
+    last.subtask.save(&mut last.store).unwrap();
 
     // The entry of the group is read once, and written once.
     assert_eq!((host.outputs.len(), last.store.accesses), (1, 2));

@@ -37,7 +37,10 @@ fn check(zone: &str, condition: &str, [start, middle]: [&str; 2]) {
         }
 
         database.now_micros += TICK;
-        let due = cluster.workers.values().find_map(|it| it.task.next_due());
+        let due = cluster
+            .workers
+            .values()
+            .find_map(|it| it.subtask.next_due());
         if !updates.is_empty() || due.is_some_and(|due| due <= database.now_micros) {
             cluster.run_epoch(&updates, database.now_micros).unwrap();
         }
@@ -136,7 +139,7 @@ fn check_value(sql: &str, partitions: u32) {
         let due = cluster
             .workers
             .values()
-            .filter_map(|it| it.task.next_due())
+            .filter_map(|it| it.subtask.next_due())
             .min();
         if due.unwrap() <= database.now_micros {
             cluster.run_epoch(&[], database.now_micros).unwrap();

@@ -1,7 +1,7 @@
-//! All tasks of a view in one thread. They pause, restart and interleave at random.
+//! All subtasks of a view in one thread. They pause, restart and interleave at random.
 use super::database::{MAX_MEMORY_BYTES, Random, Update};
 use crate::{
-    Job, KeptRows, Output, Progress, RefillOrigin, Sink, SourceFilter, State, Task, ViewPlan,
+    Job, KeptRows, Output, Progress, RefillOrigin, Sink, SourceFilter, State, Subtask, ViewPlan,
     Watermarks,
     change::{Row, encoded},
     host::{Entry, Result},
@@ -89,7 +89,7 @@ fn copied<'a>(entries: impl Iterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>) -> Vec<
         .collect()
 }
 
-/// Decides when tasks are disturbed, and collects their output.
+/// Decides when subtasks are disturbed, and collects their output.
 #[derive(Default)]
 pub(super) struct Host {
     /// Without it, they are never disturbed.
@@ -116,36 +116,41 @@ impl Sink for Host {
 }
 
 /// A stage and a partition.
-type TaskId = (usize, u32);
+type SubtaskId = (usize, u32);
 
 pub(super) struct Worker {
-    pub task: Task,
+    pub subtask: Subtask,
     pub store: Store,
     max_memory_bytes: usize,
-    /// What each earlier task has sent.
-    inbox: BTreeMap<TaskId, VecDeque<(Vec<u8>, i64)>>,
+    /// What each earlier subtask has sent.
+    inbox: BTreeMap<SubtaskId, VecDeque<(Vec<u8>, i64)>>,
 }
 
 impl Worker {
-    fn run(&mut self, plan: &ViewPlan, (stage, partition): TaskId, host: &mut Host) -> Result<()> {
+    fn run(
+        &mut self,
+        plan: &ViewPlan,
+        (stage, partition): SubtaskId,
+        host: &mut Host,
+    ) -> Result<()> {
         loop {
-            self.task.set_watermarks(&host.watermarks);
+            self.subtask.set_watermarks(&host.watermarks);
             self.store.spare_threads = host.below(3);
             let progress = match plan.stages()[stage].source {
                 Some(source) if plan.sources()[source].is_append_only => {
-                    self.task.run_keeping_sums(&mut self.store, host)?
+                    self.subtask.run_keeping_sums(&mut self.store, host)?
                 }
-                _ => self.task.run(&mut self.store, host)?,
+                _ => self.subtask.run(&mut self.store, host)?,
             };
 
             // A commit follows some runs, and a restart some commits.
             let commits = host.below(2) == 1;
             if commits {
-                self.task.flush(&mut self.store, host)?;
-                self.task.save(&mut self.store)?;
+                self.subtask.flush(&mut self.store, host)?;
+                self.subtask.save(&mut self.store)?;
             }
             if commits && host.below(3) > 0 {
-                self.task = Task::open(
+                self.subtask = Subtask::open(
                     plan,
                     stage,
                     partition,
@@ -163,13 +168,13 @@ impl Worker {
 pub(super) struct Cluster {
     plan: ViewPlan,
     host: Host,
-    pub workers: BTreeMap<TaskId, Worker>,
+    pub workers: BTreeMap<SubtaskId, Worker>,
     /// The result by the bytes of its keys, as a compacted topic has it.
     pub rows: BTreeMap<Vec<u8>, Row>,
     /// What a plan that emits has written, without the origins.
     pub events: Vec<Row>,
-    /// The codes of the current errors, by task, message and row.
-    pub failures: BTreeMap<(TaskId, String, Option<String>), String>,
+    /// The codes of the current errors, by subtask, message and row.
+    pub failures: BTreeMap<(SubtaskId, String, Option<String>), String>,
 }
 
 impl Cluster {
@@ -187,12 +192,12 @@ impl Cluster {
         for stage in 0..plan.stages().len() {
             for partition in 0..plan.partitions() {
                 let mut store = Store::default();
-                let task =
-                    Task::open(&plan, stage, partition, max_memory_bytes, &mut store).unwrap();
+                let subtask =
+                    Subtask::open(&plan, stage, partition, max_memory_bytes, &mut store).unwrap();
                 workers.insert(
                     (stage, partition),
                     Worker {
-                        task,
+                        subtask,
                         store,
                         max_memory_bytes,
                         inbox: BTreeMap::new(),
@@ -224,13 +229,14 @@ impl Cluster {
             let mut next = (stage + 1 == earlier.stages().len()).then(Vec::new);
             while let Some(cursor) = next {
                 next = old
-                    .task
+                    .subtask
                     .withdraw([&earlier, &graft], &cursor, &mut old.store)?;
             }
 
             let new = self.workers.get_mut(&(stage, partition)).unwrap();
             new.store = std::mem::take(&mut old.store);
-            new.task = Task::open(&graft, stage, partition, MAX_MEMORY_BYTES, &mut new.store)?;
+            new.subtask =
+                Subtask::open(&graft, stage, partition, MAX_MEMORY_BYTES, &mut new.store)?;
         }
 
         let Some(refill) = graft.refill() else {
@@ -246,9 +252,11 @@ impl Cluster {
                         rows: result.map(|row| (row, 1)).collect(),
                         next: None,
                     },
-                    _ => worker.task.kept_rows(refill, &cursor, &mut worker.store)?,
+                    _ => worker
+                        .subtask
+                        .kept_rows(refill, &cursor, &mut worker.store)?,
                 };
-                worker.task.refill(refill, &earlier, page.rows)?;
+                worker.subtask.refill(refill, &earlier, page.rows)?;
                 worker.run(&graft, id, &mut self.host)?;
                 next = page.next;
             }
@@ -285,14 +293,14 @@ impl Cluster {
                 let worker = self.workers.get_mut(&(stage, partition)).unwrap();
                 let origin = self.plan.takes_origins(stage).then_some(Value::Null);
                 let mut row = origin.into_iter().chain(values).collect();
-                if !worker.task.rejects(&mut row) {
-                    worker.task.push_source(row, *weight);
+                if !worker.subtask.rejects(&mut row) {
+                    worker.subtask.push_source(row, *weight);
                 }
             }
         }
 
         for id in Vec::from_iter(self.workers.keys().copied()) {
-            self.run_task(id, time_micros)?;
+            self.run_subtask(id, time_micros)?;
             for output in std::mem::take(&mut self.host.outputs) {
                 self.deliver(id, output);
             }
@@ -300,13 +308,13 @@ impl Cluster {
         Ok(())
     }
 
-    fn run_task(&mut self, id: TaskId, time_micros: i64) -> Result<()> {
+    fn run_subtask(&mut self, id: SubtaskId, time_micros: i64) -> Result<()> {
         let worker = self.workers.get_mut(&id).unwrap();
         let mut queues = Vec::from_iter(std::mem::take(&mut worker.inbox).into_values());
         while !queues.is_empty() {
             let writer = self.host.below(queues.len());
             match queues[writer].pop_front() {
-                Some((row, weight)) => worker.task.push(&row, weight)?,
+                Some((row, weight)) => worker.subtask.push(&row, weight)?,
                 None => _ = queues.swap_remove(writer),
             }
             if self.host.below(10) == 1 {
@@ -314,12 +322,12 @@ impl Cluster {
             }
         }
 
-        worker.task.end_epoch(time_micros);
+        worker.subtask.end_epoch(time_micros);
         worker.run(&self.plan, id, &mut self.host)?;
-        worker.task.save(&mut worker.store)
+        worker.subtask.save(&mut worker.store)
     }
 
-    fn deliver(&mut self, writer: TaskId, output: Output) {
+    fn deliver(&mut self, writer: SubtaskId, output: Output) {
         match output {
             Output::Send {
                 stage,

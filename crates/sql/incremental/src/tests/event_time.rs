@@ -1,4 +1,4 @@
-//! Watermarks free state, and change no result, wherever a task pauses or restarts.
+//! Watermarks free state, and change no result, wherever a subtask pauses or restarts.
 use super::{Cluster, Database, Random, Row, Update, database::TIMED_STREAMS, entry_count};
 use query::Value;
 

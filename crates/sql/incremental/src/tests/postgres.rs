@@ -80,7 +80,7 @@ fn check_queries(name: &str, spill_threshold_bytes: Option<usize>) {
     });
 }
 
-/// Keeps each query as a view, whose tasks pause and restart at random. A step is an epoch.
+/// Keeps each query as a view, whose subtasks pause and restart at random. A step is an epoch.
 fn check_views(name: &str, partitions: u32) {
     check(name, |recording, case| {
         let mut tables = Tables::new(recording, None);

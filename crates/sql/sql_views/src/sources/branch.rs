@@ -63,9 +63,10 @@ impl Sources {
         for &(change, weight) in &rows {
             match ResultChange::read(change).ok_or(Error::Damaged)?.key {
                 [ROW, row @ ..] => {
-                    for missing in stage
-                        .task
-                        .push_shared(row, weight, &self.job.branch_columns)?
+                    for missing in
+                        stage
+                            .subtask
+                            .push_shared(row, weight, &self.job.branch_columns)?
                     {
                         self.note_missing(missing, weight, exchange)?;
                     }

@@ -140,7 +140,7 @@ impl Epochs {
 
         self.control.revising = Revising::Ending(number + 1);
         let time_micros = self.control.barrier.time_ms.saturating_mul(1000);
-        stage.task.end_epoch(time_micros);
+        stage.subtask.end_epoch(time_micros);
         stage.run(context, &mut self.exchange)
     }
 
@@ -178,7 +178,7 @@ impl Epochs {
     ) -> Result<()> {
         let stage = &mut self.stages[source];
         for (row, copies) in rows {
-            stage.task.push_source(row, sign * copies);
+            stage.subtask.push_source(row, sign * copies);
         }
         stage.run(context, &mut self.exchange)
     }
@@ -194,7 +194,7 @@ impl Epochs {
             };
 
             let stage = &mut self.stages[refill.stage];
-            stage.task.refill(refill, &earlier.plan, page.rows)?;
+            stage.subtask.refill(refill, &earlier.plan, page.rows)?;
             stage.run(context, &mut self.exchange)?;
             next = page.next;
         }

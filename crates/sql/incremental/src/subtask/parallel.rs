@@ -1,20 +1,20 @@
-//! Spreads the large batches of a task over threads.
+//! Spreads the large batches of a subtask over threads.
 //!
 //! Changes with different keys touch different entries, and need no order among each other. So a
 //! batch is divided by its keys, and a short-lived *helper* takes each share through its operator and
-//! through the stateless ones that follow. All that is then queued returns to the task.
+//! through the stateless ones that follow. All that is then queued returns to the subtask.
 //!
 //! For a join with two helpers:
 //!
 //! ```text
 //!                   ┌─ some keys ──► helper: Join ─► Map ─┐
-//! queue of the Join ┤                                     ├─► queue of the Aggregate, in the task
+//! queue of the Join ┤                                     ├─► queue of the Aggregate, in the subtask
 //!                   └─ the others ─► helper: Join ─► Map ─┘
 //! ```
 //!
 //! Nothing of this is stored, so each batch can have another number of threads. A plan that emits has
 //! no helpers, because it depends on the order in which its events arrive.
-use super::{MIN_WORK_BYTES, Node, Task, Worklist};
+use super::{MIN_WORK_BYTES, Node, Subtask, Worklist};
 use crate::{
     change::Change,
     host::{Output, Result, Sink, State},
@@ -31,7 +31,7 @@ use xxhash_rust::xxh3::xxh3_64;
 const NEIGHBOUR_BYTES: usize = if cfg!(test) { 0 } else { 1 };
 
 struct Helper {
-    task: Task,
+    subtask: Subtask,
     /// The nodes that it runs, in order. It only fills the queues of the others.
     nodes: Vec<usize>,
     outputs: Outputs,
@@ -42,11 +42,11 @@ struct Outputs {
     list: Vec<Output>,
 }
 
-impl Task {
+impl Subtask {
     /// Lets `push` queue the source's changes for each item, on several threads if there are many.
-    /// No item may retract the row of another one. The task must be done, and must run afterwards.
+    /// No item may retract the row of another one. The subtask must be done, and must run afterwards.
     ///
-    /// Only `push` uses the entries of this state, so it need not be the task's.
+    /// Only `push` uses the entries of this state, so it need not be the subtask's.
     pub fn push_all<T: Send>(
         &mut self,
         items: &mut [T],
@@ -55,7 +55,7 @@ impl Task {
     ) -> Result<()> {
         debug_assert!(
             self.worklist.is_empty(),
-            "a task takes a batch only when it is done with the last one"
+            "a subtask takes a batch only when it is done with the last one"
         );
 
         let count = shares::count(items.len(), state);
@@ -68,7 +68,7 @@ impl Task {
         let assigned = helpers.iter_mut().zip(items.chunks_mut(size));
         shares::for_each(assigned, state, &|(helper, items), state| {
             for item in items {
-                push(item, &mut helper.task, state)?;
+                push(item, &mut helper.subtask, state)?;
             }
             helper.run(state)
         })?;
@@ -104,8 +104,8 @@ impl Task {
         let has_new_batch = std::mem::take(&mut self.nodes[index].has_new_batch);
         let mut helpers = self.helpers(queues.len(), Some(index), state)?;
         for (helper, queue) in helpers.iter_mut().zip(queues) {
-            helper.task.worklist.queues[index] = queue;
-            helper.task.nodes[index].has_new_batch = has_new_batch;
+            helper.subtask.worklist.queues[index] = queue;
+            helper.subtask.nodes[index].has_new_batch = has_new_batch;
         }
         shares::for_each(helpers.iter_mut(), state, &|helper, state| {
             helper.run(state)
@@ -140,7 +140,7 @@ impl Task {
         let mut helpers = Vec::new();
         for _ in 0..count {
             helpers.push(Helper {
-                task: self.copy_with(&nodes, state)?,
+                subtask: self.copy_with(&nodes, state)?,
                 nodes: nodes.clone(),
                 outputs: Outputs { list: Vec::new() },
                 work_bytes: 0,
@@ -149,7 +149,7 @@ impl Task {
         Ok(helpers)
     }
 
-    /// Returns an empty task with the same nodes, of which only some have their operators.
+    /// Returns an empty subtask with the same nodes, of which only some have their operators.
     fn copy_with(&self, working: &[usize], state: &mut dyn State) -> Result<Self> {
         let mut nodes = Vec::new();
         for (index, node) in self.nodes.iter().enumerate() {
@@ -181,10 +181,10 @@ impl Task {
     fn take_back(&mut self, helpers: Vec<Helper>) {
         for mut helper in helpers {
             self.helper_outputs.append(&mut helper.outputs.list);
-            for (index, node) in helper.task.nodes.iter().enumerate() {
+            for (index, node) in helper.subtask.nodes.iter().enumerate() {
                 self.nodes[index].output_rows += node.output_rows;
                 self.nodes[index].has_new_batch |= node.has_new_batch;
-                self.worklist.queues[index].append(&mut helper.task.worklist.queues[index]);
+                self.worklist.queues[index].append(&mut helper.subtask.worklist.queues[index]);
             }
         }
     }
@@ -196,13 +196,15 @@ impl Helper {
         while self.work_bytes < MIN_WORK_BYTES
             && let Some(node) = self.next_node()
         {
-            self.work_bytes += self.task.take_turn(Some(node), state, &mut self.outputs)?;
+            self.work_bytes += self
+                .subtask
+                .take_turn(Some(node), state, &mut self.outputs)?;
         }
-        self.task.flush(state, &mut self.outputs)
+        self.subtask.flush(state, &mut self.outputs)
     }
 
     fn next_node(&self) -> Option<usize> {
-        let queues = &self.task.worklist.queues;
+        let queues = &self.subtask.worklist.queues;
         self.nodes
             .iter()
             .copied()

@@ -4,20 +4,21 @@ use crate::host::{Result, State};
 use serde::{Deserialize, Serialize};
 
 /// The first byte of a chunk's key.
-const MANIFEST: u8 = 0;
-const JOURNAL: u8 = 1;
+const RUN_LIST: u8 = 0;
+const WAL: u8 = 1;
 const SEGMENT: u8 = 2;
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Manifest {
+pub(super) struct RunList {
     /// The oldest comes first.
     pub runs: Vec<Run>,
     /// In the order of their inputs. Only the last one advances.
     pub merges: Vec<Merge>,
     /// The inputs of finished merges. One commit could not delete a large one.
     pub obsolete: Vec<Run>,
-    pub journal_chunks: u32,
+    #[serde(rename = "journalChunks")]
+    pub wal_chunks: u32,
     /// The size of the current keys and values.
     pub live_bytes: usize,
     /// The same without the changes in the buffer.
@@ -39,26 +40,26 @@ pub(super) struct Merge {
     pub output: Run,
 }
 
-impl Manifest {
+impl RunList {
     pub(super) fn load(space: &mut dyn State) -> Result<Self> {
-        let Some(json) = space.get(&[MANIFEST])? else {
+        let Some(json) = space.get(&[RUN_LIST])? else {
             return Ok(Self::default());
         };
-        let mut manifest: Self = serde_json::from_slice(&json).map_err(|_| DAMAGED)?;
+        let mut run_list: Self = serde_json::from_slice(&json).map_err(|_| DAMAGED)?;
 
-        let outputs = manifest.merges.iter_mut().map(|merge| &mut merge.output);
+        let outputs = run_list.merges.iter_mut().map(|merge| &mut merge.output);
         for run in outputs
-            .chain(&mut manifest.runs)
-            .chain(&mut manifest.obsolete)
+            .chain(&mut run_list.runs)
+            .chain(&mut run_list.obsolete)
         {
             run.load_segments(space)?;
         }
-        Ok(manifest)
+        Ok(run_list)
     }
 
     pub(super) fn save(&self, space: &mut dyn State) -> Result<()> {
         space.put(
-            &[MANIFEST],
+            &[RUN_LIST],
             &serde_json::to_vec(self).expect("it has only numbers"),
         )
     }
@@ -79,8 +80,8 @@ impl Manifest {
     }
 }
 
-pub(super) fn journal_key(number: u32) -> Vec<u8> {
-    [&[JOURNAL][..], &number.to_be_bytes()].concat()
+pub(super) fn wal_key(number: u32) -> Vec<u8> {
+    [&[WAL][..], &number.to_be_bytes()].concat()
 }
 
 pub(super) fn segment_key(run: u64, segment: usize, part: usize) -> Vec<u8> {

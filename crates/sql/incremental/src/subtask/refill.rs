@@ -1,5 +1,5 @@
 //! Gives the new tail of a grafted plan its first rows, before its first epoch.
-use super::Task;
+use super::Subtask;
 use crate::{
     Refill, RefillOrigin, ViewPlan,
     change::{Change, Row},
@@ -19,7 +19,7 @@ pub struct KeptRows {
     pub next: Option<Vec<u8>>,
 }
 
-impl Task {
+impl Subtask {
     /// Returns a page of the rows for [`RefillOrigin::Operator`].
     pub fn kept_rows(
         &mut self,
@@ -43,14 +43,14 @@ impl Task {
     ) -> Result<()> {
         debug_assert!(
             self.worklist.is_empty(),
-            "a task is refilled only when it has no other work"
+            "a subtask is refilled only when it has no other work"
         );
 
         let first = self
             .nodes
             .iter()
             .position(|it| it.step == Some(refill.step));
-        let first = first.expect("the task is of the refill's stage");
+        let first = first.expect("the subtask is of the refill's stage");
         let names = RowNames::of(earlier);
 
         for (row, copies) in rows {

@@ -1,4 +1,4 @@
-//! The unfinished work of a task. It is stored for a commit, so that an epoch can span several.
+//! The unfinished work of a subtask. It is stored for a commit, so that an epoch can span several.
 //!
 //! The stored form is one row, cut into entries that each fit into a record.
 use crate::{
@@ -10,7 +10,7 @@ use query::Value;
 use std::collections::VecDeque;
 
 const CHUNK_BYTES: usize = BUFFER_BYTES / 8;
-const DAMAGED: Error = Error::Corrupt("the work of a paused task cannot be read");
+const DAMAGED: Error = Error::Corrupt("the work of a paused subtask cannot be read");
 
 pub(super) struct Worklist {
     /// The changes that wait for each node.
@@ -120,6 +120,6 @@ impl Worklist {
 }
 
 fn chunk_key(index: u32) -> Vec<u8> {
-    let [table] = Table::of(Table::TASK);
+    let [table] = Table::of(Table::SUBTASK);
     [table.prefix(), &index.to_be_bytes()].concat()
 }

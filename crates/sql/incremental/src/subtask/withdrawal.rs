@@ -1,5 +1,5 @@
 //! Empties the last operators of a plan, so that those of another can take their place.
-use super::Task;
+use super::Subtask;
 use crate::{
     ViewPlan,
     host::{Result, State},
@@ -14,12 +14,12 @@ const PAGE_ENTRIES: usize = 1024;
 /// The cursor after the last group. No key of a group is this short.
 const AFTER_GROUPS: &[u8] = &[u8::MAX];
 
-impl Task {
+impl Subtask {
     /// Queues the retraction of some rows that the `successor` of its plan computes differently.
     /// Returns the `cursor` for the next call, unless these were the last. The first one is empty.
     ///
     /// It is for the last stage, between two epochs, and [`Self::run`] must follow each call. The
-    /// task is then opened with the successor, whose first epoch emits the new rows. One with a
+    /// subtask is then opened with the successor, whose first epoch emits the new rows. One with a
     /// [refill](ViewPlan::refill) emits all its rows, so the caller must delete the others.
     pub fn withdraw(
         &mut self,
@@ -29,7 +29,7 @@ impl Task {
     ) -> Result<Option<Vec<u8>>> {
         debug_assert!(
             self.worklist.is_empty(),
-            "a task withdraws rows only when it has no other work"
+            "a subtask withdraws rows only when it has no other work"
         );
 
         if successor.refill().is_some() {

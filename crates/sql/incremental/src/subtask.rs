@@ -12,13 +12,13 @@
 //!                  │                  │
 //!                  └──────────────────┴─► [queue] Failures ─► Output::Failure
 //!
-//! the caller       the task
+//! the caller       the subtask
 //! push, run        Join emits pairs. Aggregate adds them to its groups, and emits nothing yet.
 //! end_epoch, run   Join ends. Aggregate ends, and emits its changed groups, which Publish takes.
 //!                  Publish ends, and emits one row for each changed key. Failures ends.
 //! ```
 //!
-//! A run can pause between any two turns. [`Task::save`] then stores the queues and the node that ends
+//! A run can pause between any two turns. [`Subtask::save`] then stores the queues and the node that ends
 //! next, so that a commit can come in the middle of an epoch.
 mod parallel;
 mod refill;
@@ -47,13 +47,13 @@ use std::{
 };
 use worklist::{Ending, Worklist};
 
-/// A task does at least this much work before it pauses.
+/// A subtask does at least this much work before it pauses.
 const MIN_WORK_BYTES: usize = 4 * BUFFER_BYTES;
 
 /// One partition of one stage of a view.
 ///
 /// After an error, or when its writes to the state are rolled back, it must be opened again.
-pub struct Task {
+pub struct Subtask {
     /// In the order of the plan. The last one takes the errors.
     nodes: Vec<Node>,
     /// Where the rows of each exchange of an earlier stage go.
@@ -80,7 +80,7 @@ struct Node {
     has_new_batch: bool,
     /// Its step in the plan, unless it takes the errors.
     step: Option<usize>,
-    /// The changes that it has made since the task was opened.
+    /// The changes that it has made since the subtask was opened.
     output_rows: u64,
 }
 
@@ -104,8 +104,8 @@ impl Node {
     }
 }
 
-impl Task {
-    /// Returns a task that continues from its state. If it was paused, [`Self::run`] comes first.
+impl Subtask {
+    /// Returns a subtask that continues from its state. If it was paused, [`Self::run`] comes first.
     ///
     /// `max_memory_bytes` limits one value, one window partition, or one group that is read whole.
     pub fn open(
@@ -175,7 +175,7 @@ impl Task {
     }
 
     /// Queues a change of the stage's source. The row has the values of
-    /// [`Source::columns`](crate::Source::columns). A retraction goes to the task that got the row.
+    /// [`Source::columns`](crate::Source::columns). A retraction goes to the subtask that got the row.
     pub fn push_source(&mut self, row: Vec<Value>, weight: i64) {
         self.worklist.queues[0].push_back(Change::new(row, weight));
     }
@@ -236,7 +236,7 @@ impl Task {
         Ok(())
     }
 
-    /// Sets the watermarks for the end of the epoch. They are not stored, so a task that is opened
+    /// Sets the watermarks for the end of the epoch. They are not stored, so a subtask that is opened
     /// again needs the same ones before it runs.
     pub fn set_watermarks(&mut self, watermarks: &Watermarks) {
         for node in &mut self.nodes {
@@ -244,7 +244,7 @@ impl Task {
         }
     }
 
-    /// Sets the groups that the end of this epoch removes, if any. That is not stored, so a task that
+    /// Sets the groups that the end of this epoch removes, if any. That is not stored, so a subtask that
     /// is opened again within the epoch needs it again.
     pub fn set_deletion(&mut self, deletion: Option<&GroupDeletion>) {
         for node in &mut self.nodes {
@@ -341,7 +341,7 @@ impl Task {
             .min()
     }
 
-    /// Returns each of its steps, with the changes that it has made since the task was opened.
+    /// Returns each of its steps, with the changes that it has made since the subtask was opened.
     pub fn output_rows(&self) -> impl Iterator<Item = (usize, u64)> {
         self.nodes
             .iter()
@@ -464,8 +464,8 @@ impl Task {
     }
 }
 
-impl fmt::Debug for Task {
+impl fmt::Debug for Subtask {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Task").finish_non_exhaustive()
+        formatter.debug_struct("Subtask").finish_non_exhaustive()
     }
 }
