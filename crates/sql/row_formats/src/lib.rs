@@ -8,6 +8,7 @@
 //! | `source`, `target` | What commands store about how a topic is read or written. |
 //! | `findings` | What readers notice in records that still become rows. |
 //! | `decoding`, `encoder` | The decoder of sources, and the encoder of sinks. |
+//! | `inference` | The formats and the columns of a topic that nobody has declared. |
 //!
 //! It opens no connection. It blocks only on the schema registry that its caller passes in.
 //!
@@ -21,6 +22,7 @@ pub mod decoding;
 pub mod encoder;
 pub mod errors;
 pub mod findings;
+pub mod inference;
 pub mod record_parts;
 pub mod source;
 pub mod target;

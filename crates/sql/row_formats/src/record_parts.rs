@@ -3,7 +3,7 @@
 //! JSON is read in one pass, without a tree. What a value that does not fit means is left to the
 //! callers: a source has no row for it, and `topics` has NULL.
 use query::{Type, Value, Zone};
-use schema::json::{self, Dialect, Json, Reader, Token};
+use schema::json::{self, Dialect, Json, Reader, Token, envelope::Envelope};
 use std::{borrow::Cow, collections::BTreeMap};
 use streams::InputRecord;
 
@@ -101,6 +101,24 @@ impl<'a> RawJson<'a> {
             }
         })
     }
+}
+
+/// Returns the text of a value, without Connect's envelope. A file's line is a string in that.
+pub fn document(bytes: &[u8]) -> Option<Cow<'_, str>> {
+    let Some(envelope) = Envelope::parse(bytes) else {
+        return Some(
+            str::from_utf8(bytes)
+                .ok()?
+                .trim_start_matches('\u{feff}')
+                .into(),
+        );
+    };
+
+    let payload = envelope.payload().ok()?;
+    if let Ok(Json::String(line)) = Json::parse(&payload) {
+        return Some(line.into_owned().into());
+    }
+    Some(payload.into())
 }
 
 /// Returns `rowtime`.

@@ -3,6 +3,7 @@
 //! Earlier releases have written these types as JSON, so a new field needs a default.
 pub mod expressions;
 pub mod reader_schema;
+pub mod undeclared;
 pub mod watermark;
 
 use query::{Column, RECORD_PART, Type, algebra::Expression};

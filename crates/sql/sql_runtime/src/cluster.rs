@@ -5,6 +5,7 @@ pub mod first_offsets;
 pub mod interface;
 pub mod kafka;
 pub mod range;
+pub mod sample;
 pub mod tombstones;
 pub mod topic_settings;
 mod transactions;

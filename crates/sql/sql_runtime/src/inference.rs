@@ -6,36 +6,26 @@
 mod columns;
 mod declaration;
 mod spelling;
-pub mod survey;
+mod survey;
 
 use crate::{
-    cluster::{
-        interface::{BoxFuture, ClusterError, Read, StartAt},
-        kafka::{buffered_reader, partitions_of, received},
-    },
+    cluster::{interface::BoxFuture, sample::sample},
     context::{environment::Environment, ksql_planning::KsqlPlanning, shared_engine::SharedEngine},
     request::{failure::Failure, reply::Warnings, statement::KsqlText},
     rights::{access::Access, user_limits::UserLimits},
 };
-use client::consumer::{End, Start};
 use spelling::Spellings;
 use sql_catalog::engine::{Engine, Outcome, Session, StatementError, Topics};
 use sql_plan::{
-    catalogue::{Format, Source},
+    catalogue::Format,
     inferred::Coverage,
     plan::DdlCommand,
     text::{self, Description, Error, Query, SqlType, Statement},
 };
 use sql_topology::format::SAMPLED;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use streams::InputRecord;
+use std::{collections::BTreeMap, sync::Arc};
 use survey::TopicSurvey;
-use tokio::time::timeout;
 
-/// The limits for each end of a topic.
-const SAMPLE_RECORDS: usize = 1000;
-const SAMPLE_BYTES: usize = 2 << 20;
-const SAMPLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most topics that one request samples.
 const MAX_TOPICS: usize = 16;
 pub const FAILS_ON_BAD_RECORD: &str = "ksql.fail.on.deserialization.error";
@@ -55,14 +45,6 @@ struct Declaration {
     /// For a lasting stream, if that needs wider types.
     advice: Option<String>,
     survey: Arc<TopicSurvey>,
-}
-
-/// How a query names a topic.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum TopicName {
-    Bare,
-    /// In the schema `topics`, where even an empty topic is a table.
-    Qualified,
 }
 
 impl Declarations {
@@ -190,8 +172,6 @@ impl Declarations {
 
 /// A catalog that also has the topics of a query, and the session in which to plan it.
 type InferredScope = (Arc<Engine>, Session);
-/// Records with their partitions, and how much of the topic they are.
-type SampledRecords = (Vec<(i32, InputRecord)>, Coverage);
 
 /// Infers the columns of topics from their records and schemas.
 pub struct Inference {
@@ -250,38 +230,6 @@ impl Inference {
                 session,
             )))
         })
-    }
-
-    /// Returns a stream over a topic, which is in no catalogue. The caller checks the right to read.
-    pub async fn infer_source(
-        &self,
-        access: &Access,
-        (topic, naming): (&str, TopicName),
-        topics: &Topics,
-    ) -> Result<Option<(Arc<Source>, Arc<TopicSurvey>)>, Failure> {
-        let engine = self.engine.current();
-        let mut name = topic.to_owned();
-        while engine.is_declared(&name) || engine.postgres_view(&name).is_some() {
-            name.push('_');
-        }
-
-        let declaration = self.declare(access, &name, topic, naming).await?;
-        let survey = Arc::clone(&declaration.survey);
-        let declarations = Declarations([(name.clone(), declaration)].into());
-        let names = [name.clone()];
-        let topics = topics.clone();
-        let planning = self.planning;
-        let engine = self
-            .user_limits
-            .compute(access, move || {
-                declarations.engine_with(planning, &names, &Spellings::default(), &engine, &topics)
-            })
-            .await?
-            .map_err(Failure::bad_request)?;
-        Ok(engine
-            .catalogue()
-            .source(&name)
-            .map(|source| (Arc::clone(source), survey)))
     }
 
     /// Infers the streams that statements read, and that neither exist nor are created by them.
@@ -357,7 +305,7 @@ impl Inference {
                 )));
             }
 
-            let declaration = self.declare(access, &name, topic, TopicName::Bare).await?;
+            let declaration = self.declare(access, &name, topic).await?;
             found.insert(name, declaration);
         }
         Ok(Declarations(found))
@@ -368,10 +316,14 @@ impl Inference {
         access: &Access,
         stream: &str,
         topic: &str,
-        naming: TopicName,
     ) -> Result<Declaration, Failure> {
-        let (sample, coverage) = self.sample(topic).await?;
-        let records = sample.into_iter().map(|(_, record)| record);
+        let sampled = sample(&*self.environment.cluster, topic).await?;
+        let coverage = if sampled.is_whole {
+            Coverage::Whole
+        } else {
+            Coverage::Sample
+        };
+        let records = sampled.records.into_iter().map(|(_, record)| record);
         let sample = Vec::from_iter(records.map(|it| it.with_schema_ids_in_front(true, true)));
 
         let stream = stream.to_owned();
@@ -382,9 +334,8 @@ impl Inference {
             let statement = |advised: Option<&SqlType>| {
                 declaration::of(&stream, &topic, &sample, registry.as_ref(), advised)
             };
-            let is_empty_table = naming == TopicName::Qualified && sample.is_empty();
             Declaration {
-                statement: statement(is_empty_table.then_some(&SqlType::String)),
+                statement: statement(None),
                 advice: survey
                     .advised_type()
                     .and_then(|kind| statement(Some(&kind)).ok()),
@@ -392,91 +343,6 @@ impl Inference {
             }
         };
         self.user_limits.compute(access, declare).await
-    }
-
-    /// Reads the first and the last records of a topic, each with its partition.
-    pub fn sample<'a>(
-        &'a self,
-        topic: &'a str,
-    ) -> BoxFuture<'a, Result<SampledRecords, ClusterError>> {
-        Box::pin(async move {
-            let sample = timeout(SAMPLE_TIMEOUT, Box::pin(self.read_ends(topic))).await;
-            sample.map_err(|_| {
-                ClusterError(format!(
-                    "the records of the topic '{topic}' did not arrive in time"
-                ))
-            })?
-        })
-    }
-
-    async fn read_ends(
-        &self,
-        topic: &str,
-    ) -> Result<(Vec<(i32, InputRecord)>, Coverage), ClusterError> {
-        let cluster = &self.environment.cluster;
-        let mut first = Sample::default();
-        let mut last = Sample::default();
-        let mut reader = cluster.read(vec![topic.to_owned()], StartAt::Beginning);
-        while !first.is_full() {
-            let ended = || ClusterError("the reader of the topic has ended".to_owned());
-            let Read::Record(next) = reader.recv().await.ok_or_else(ended)?? else {
-                return Ok((first.records, Coverage::Whole));
-            };
-            first.add(next.partition, next.record);
-        }
-
-        drop(reader);
-        let Some(client) = cluster.client() else {
-            return Ok((first.records, Coverage::Sample));
-        };
-
-        let share = SAMPLE_RECORDS / partitions_of(client, topic).await?.1.len().max(1);
-        let mut consumer = buffered_reader(client, SAMPLE_BYTES);
-
-        // The last offset may be a marker.
-        consumer
-            .assign_topic(
-                topic,
-                &[],
-                Start::BeforeLatest(share.max(2) as i64),
-                End::Latest,
-            )
-            .await?;
-
-        while !last.is_full() && !consumer.is_finished() {
-            let Some(batch) = consumer.poll(SAMPLE_TIMEOUT).await? else {
-                continue;
-            };
-            for record in batch.into_records() {
-                let next = received(record?);
-                last.add(next.partition, next.record);
-            }
-        }
-
-        first.records.append(&mut last.records);
-        Ok((first.records, Coverage::Sample))
-    }
-}
-
-#[derive(Default)]
-struct Sample {
-    records: Vec<(i32, InputRecord)>,
-    bytes: usize,
-}
-
-impl Sample {
-    fn is_full(&self) -> bool {
-        self.records.len() >= SAMPLE_RECORDS || self.bytes >= SAMPLE_BYTES
-    }
-
-    fn add(&mut self, partition: i32, record: InputRecord) {
-        self.bytes += record
-            .key
-            .iter()
-            .chain(&record.value)
-            .map(bytes::Bytes::len)
-            .sum::<usize>();
-        self.records.push((partition, record));
     }
 }
 

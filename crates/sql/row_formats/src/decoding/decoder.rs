@@ -1,4 +1,6 @@
 //! Says what a record of a source means for its rows.
+pub mod undeclared;
+
 use super::{
     cells::{Cells, JsonFields, RecordFields},
     field_names::Field,

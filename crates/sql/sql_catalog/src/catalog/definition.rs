@@ -10,6 +10,7 @@ use super::{
 };
 use incremental::ViewPlan;
 use json::StoredDefinition;
+use row_formats::source::undeclared::UndeclaredTopic;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use sql_plan::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
@@ -239,7 +240,10 @@ impl Definition {
     pub fn journals(&self) -> impl Iterator<Item = &TopicIdentity> {
         self.sources.iter().filter_map(|source| match source {
             ViewSource::Table(table) => Some(&table.topics.journal),
-            ViewSource::Topic(_) | ViewSource::Records(_) | ViewSource::View { .. } => None,
+            ViewSource::Topic(_)
+            | ViewSource::Undeclared(_)
+            | ViewSource::Records(_)
+            | ViewSource::View { .. } => None,
         })
     }
 
@@ -283,6 +287,8 @@ pub enum ViewSource {
     Table(Box<TableInput>),
     /// A relation of `CREATE SOURCE`.
     Topic(Box<TopicSource>),
+    /// A topic by its bare name, or in the schema `topics`. Release 0.5.0 cannot read this.
+    Undeclared(Box<UndeclaredTopic>),
     /// Another materialized view, with these fields of its definition.
     View {
         id: String,
@@ -307,18 +313,22 @@ impl ViewSource {
         match self {
             Self::Records(source) => source.kind == RecordKind::Table,
             Self::Topic(source) => source.is_keyed(),
-            Self::Table(_) | Self::View { .. } => false,
+            Self::Undeclared(_) | Self::Table(_) | Self::View { .. } => false,
         }
     }
 
     pub fn is_append_only(&self) -> bool {
-        matches!(self, Self::Records(_) | Self::Topic(_)) && !self.is_keyed_topic()
+        matches!(
+            self,
+            Self::Records(_) | Self::Topic(_) | Self::Undeclared(_)
+        ) && !self.is_keyed_topic()
     }
 
     pub fn topic(&self) -> &str {
         match self {
             Self::Records(source) => &source.topic,
             Self::Topic(source) => &source.topic,
+            Self::Undeclared(topic) => &topic.fields.topic,
             Self::Table(table) => &table.topics.rows.name,
             Self::View { topic, .. } => topic,
         }
@@ -362,9 +372,9 @@ pub struct RecordSource {
 pub enum RecordKind {
     Stream,
     Table,
-    /// A topic under its bare name.
+    /// A topic under its bare name, in a view of release 0.5.0 or earlier.
     InferredStream,
-    /// A table of the schema `topics`.
+    /// A table of the schema `topics`, in such a view.
     Topic,
 }
 

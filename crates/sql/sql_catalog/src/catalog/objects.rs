@@ -172,7 +172,10 @@ impl Objects {
         match target {
             Target::View(id) => self.relations.get(id),
             Target::Declared(_) => self.relations.values().find(|it| it.target() == *target),
-            Target::Topic(_) | Target::Records(_) | Target::System { .. } => None,
+            Target::BareTopic(_)
+            | Target::Topic(_)
+            | Target::Records(_)
+            | Target::System { .. } => None,
         }
     }
 

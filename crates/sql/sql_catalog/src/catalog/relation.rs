@@ -469,7 +469,9 @@ pub enum Target {
     View(RelationId),
     /// A stream, table or view of ksqlDB's dialect. It cannot be renamed, or dropped while it is read.
     Declared(String),
-    /// A topic by its bare name.
+    /// A topic by its bare name. Release 0.5.0 cannot read this.
+    BareTopic(String),
+    /// The same in a view of release 0.5.0 or earlier, which keeps the types of that release.
     Topic(String),
     /// A table of the schema `topics`.
     Records(String),

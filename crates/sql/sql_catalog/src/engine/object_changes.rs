@@ -402,7 +402,10 @@ impl Engine {
         let is_missing = |target: &Target| match target {
             Target::View(id) => !self.objects.relations.contains_key(id),
             Target::Declared(name) => !self.is_declared(name),
-            Target::Topic(_) | Target::Records(_) | Target::System { .. } => false,
+            Target::BareTopic(_)
+            | Target::Topic(_)
+            | Target::Records(_)
+            | Target::System { .. } => false,
         };
 
         for view in self.objects.relations.values() {

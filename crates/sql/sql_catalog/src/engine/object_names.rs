@@ -115,7 +115,9 @@ impl Engine {
     /// Returns the topics of a target that is no view in PostgreSQL's dialect.
     pub fn topics_of(&self, target: &Target) -> Vec<String> {
         match target {
-            Target::Topic(topic) | Target::Records(topic) => vec![topic.clone()],
+            Target::BareTopic(topic) | Target::Topic(topic) | Target::Records(topic) => {
+                vec![topic.clone()]
+            }
             Target::Declared(name) => {
                 let names = self
                     .catalogue

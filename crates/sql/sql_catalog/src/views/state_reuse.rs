@@ -87,8 +87,28 @@ fn source_difference(previous: &Definition, new: &Meaning<'_>, index: usize) -> 
                 Difference::Meaning
             }
         }
+        (ViewSource::Undeclared(before), ViewSource::Undeclared(now)) => {
+            let old_plan = previous.plan.declared();
+            let new_plan = new.plan.declared();
+            let read_before = &old_plan.sources()[index];
+            let read_now = &new_plan.sources()[index];
+
+            let is_alike = before.has_same_records(now)
+                && before.readings(&read_before.columns) == now.readings(&read_now.columns)
+                && types_read(read_before).eq(types_read(read_now));
+            if is_alike {
+                Difference::UnreadColumns
+            } else {
+                Difference::Meaning
+            }
+        }
         _ => Difference::Meaning,
     }
+}
+
+fn types_read(source: &Source) -> impl Iterator<Item = (Type, i32)> {
+    let columns = source.columns.iter().map(|it| &source.table.columns[*it]);
+    columns.map(|it| (it.kind, it.modifier))
 }
 
 /// Whether a source gives the same values as before, perhaps in wider types. The plans compare those.
@@ -154,6 +174,10 @@ impl SourceColumns<'_> {
                     && read_alike(before, now)
                     && now.resolves_like(before)
             }
+            (ViewSource::Undeclared(before), ViewSource::Undeclared(now)) => {
+                before.has_same_records(now)
+                    && before.readings(earlier.read) == now.readings(self.read)
+            }
             (ViewSource::Records(before), ViewSource::Records(now)) => {
                 let places = |source, read| {
                     read_columns(source, read)
@@ -176,6 +200,9 @@ pub(crate) fn continues_stream(before: &ViewSource, now: &ViewSource) -> bool {
     before.is_append_only()
         && match (before, now) {
             (ViewSource::Topic(before), ViewSource::Topic(now)) => read_alike(before, now),
+            (ViewSource::Undeclared(before), ViewSource::Undeclared(now)) => {
+                before.has_same_records(now)
+            }
             (ViewSource::Records(before), ViewSource::Records(now)) => {
                 have_same_records(before, now)
             }

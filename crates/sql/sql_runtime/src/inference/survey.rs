@@ -1,18 +1,17 @@
 //! Pure: what the sample of a topic shows beyond the columns of its bare name.
 
 use crate::request::dialect::words_of;
+use row_formats::record_parts::document;
 use schema::infer::{Shape, Texts};
 use sql_plan::{
     envelope::Envelope,
     inferred::{Coverage, sql_type},
     text::SqlType,
 };
-use sql_topology::format::json::Json;
-use std::borrow::Cow;
 use streams::InputRecord;
 
 #[derive(Debug, Default)]
-pub struct TopicSurvey {
+pub(super) struct TopicSurvey {
     topic: String,
     /// Of the values that are JSON objects. Others do not count.
     pub shape: Shape,
@@ -21,24 +20,6 @@ pub struct TopicSurvey {
     objects: usize,
     others: usize,
     has_envelopes: bool,
-}
-
-/// Returns the text of a value, without Connect's envelope. A file's line is a string in that.
-pub fn document(bytes: &[u8]) -> Option<Cow<'_, str>> {
-    let Some(envelope) = Envelope::parse(bytes) else {
-        return Some(
-            str::from_utf8(bytes)
-                .ok()?
-                .trim_start_matches('\u{feff}')
-                .into(),
-        );
-    };
-
-    let payload = envelope.payload().ok()?;
-    if let Ok(Json::String(line)) = Json::parse(&payload) {
-        return Some(line.into_owned().into());
-    }
-    Some(payload.into())
 }
 
 impl TopicSurvey {
@@ -69,17 +50,12 @@ impl TopicSurvey {
             .then_some(kind)
     }
 
-    /// Whether at least half of the values are JSON objects.
-    pub fn is_mostly_objects(&self) -> bool {
-        self.objects >= self.others
-    }
-
     fn table_name(&self) -> String {
         format!("topics.{}", query::quote_identifier(&self.topic))
     }
 
     /// Says which fields the bare name may lack.
-    pub fn sample_warning(&self) -> Option<String> {
+    fn sample_warning(&self) -> Option<String> {
         let Self { topic, others, .. } = self;
         let table = self.table_name();
         if self.objects > *others && *others > 0 {
@@ -97,7 +73,7 @@ impl TopicSurvey {
     }
 
     /// Says why a column of text may compare wrongly.
-    pub fn text_warning(&self, column: &str) -> Option<String> {
+    fn text_warning(&self, column: &str) -> Option<String> {
         let (name, shape) = self
             .shape
             .members()

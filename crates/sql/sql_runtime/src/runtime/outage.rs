@@ -7,8 +7,8 @@
 use crate::{context::blocking::blocking, rights::read_only::INTERNAL_PREFIX};
 use parking_lot::Mutex;
 use row_formats::{
-    decoding::decoder::{RegistryOutage, SourceDecoder},
-    source::TopicSource,
+    decoding::decoder::{RegistryOutage, SourceDecoder, undeclared::UndeclaredDecoder},
+    source::{TopicSource, undeclared::UndeclaredTopic},
 };
 use schema::{
     Error, Guid,
@@ -77,6 +77,18 @@ impl RegistryWait {
     ) -> query::Result<SourceDecoder> {
         let waiting = registry.map(|it| self.around(it));
         SourceDecoder::new(source, waiting.as_ref(), Arc::<Self>::clone(self))
+    }
+
+    /// The same for the `wanted` ones among the columns of an undeclared topic.
+    pub fn undeclared_decoder(
+        self: &Arc<Self>,
+        topic: &UndeclaredTopic,
+        (columns, wanted): (&[query::Column], &[usize]),
+        registry: Option<&Arc<dyn Registry>>,
+    ) -> query::Result<UndeclaredDecoder> {
+        let waiting = registry.map(|it| self.around(it));
+        let outage = Arc::<Self>::clone(self);
+        UndeclaredDecoder::new(topic, (columns, wanted), waiting.as_ref(), outage)
     }
 
     /// Why the query has given up, if it has. No error says anything about a record from then on.

@@ -1,7 +1,8 @@
 //! Consecutive batches of a scan, which one thread decodes and another can then read.
 use super::{
     batch::{Batch, record_bytes},
-    record_decoder::{Problem, RecordDecoder},
+    problem::Problem,
+    record_decoder::RecordDecoder,
 };
 use query::{Result, Value, algebra::row_bytes};
 use schema::data::Decimal;

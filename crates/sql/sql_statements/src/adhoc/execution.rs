@@ -9,6 +9,7 @@ mod privileges;
 mod scan;
 mod sources;
 mod stored;
+mod topics;
 mod view_scan;
 mod views;
 
@@ -33,14 +34,15 @@ use query::{
     definition::{SqlFunction, TEMPORARY},
     guest::GuestFunctions,
 };
-use scan::RecordScan;
+use row_formats::{inference::columns::Naming, source::undeclared::Place};
+use scan::ScannedTable;
 use sql_catalog::{
     catalog::objects::ksql_name,
     engine::{Engine, Session},
 };
 use sql_plan::text::{SourceKind, quoted};
 use sql_runtime::{
-    inference::{TopicName, topic_named},
+    inference::topic_named,
     request::{dialect::function_warning, failure::Failure},
     rights::{
         access::Access,
@@ -49,13 +51,14 @@ use sql_runtime::{
     runtime::row_memory::{Reservation, RowMemory},
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     pin::{Pin, pin},
     sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
     time::Duration,
 };
+use topics::TopicReads;
 use view_scan::ViewScan;
-use views::{ConcealedScan, ViewReads};
+use views::ViewReads;
 use web::Operation::{Describe, Read, Write};
 
 /// After this time, a query on the catalog takes the columns of topics from earlier samples.
@@ -73,8 +76,7 @@ pub struct Execution {
     pub(super) http_session: Option<Arc<SessionEntry>>,
     /// The tables that were looked up, so that a name means the same until the end.
     resolved: Mutex<SourceTables>,
-    /// The same for the schema `topics`.
-    resolved_topics: Mutex<SourceTables>,
+    topics: TopicReads,
     views: ViewReads,
     stored_rows: stored::StoredRows,
     source_snapshots: sources::SourceSnapshots,
@@ -118,7 +120,7 @@ impl Execution {
             control,
             http_session: None,
             resolved: Mutex::default(),
-            resolved_topics: Mutex::default(),
+            topics: TopicReads::default(),
             views: ViewReads::default(),
             stored_rows: Mutex::default(),
             source_snapshots: Mutex::default(),
@@ -231,7 +233,7 @@ impl Execution {
     }
 
     /// Finds a stream, table or view, or else a topic. What the caller may not see does not exist.
-    fn resolve(&self, name: &str) -> Result<Option<Arc<SourceTable>>> {
+    fn resolve(&self, name: &str) -> Result<Option<Arc<Table>>> {
         let find = |engine: &Arc<Engine>| {
             let tables = self.runner.topics.of(engine);
             tables
@@ -241,7 +243,7 @@ impl Execution {
         };
 
         if self.prefers_topic(name)
-            && let Some(topic) = self.bare_topic(name)?
+            && let Some(topic) = self.named_topic(name, Naming::Bare)?
         {
             return Ok(Some(topic));
         }
@@ -262,14 +264,19 @@ impl Execution {
         }
 
         match found {
-            Some(table) => Ok(self.has_or_audit(&table.rights(Describe))?.then_some(table)),
+            Some(found) if self.has_or_audit(&found.rights(Describe))? => {
+                let mut resolved = self.resolved.lock();
+                let known = resolved.entry(key_of(&found.table)).or_insert(found);
+                Ok(Some(Arc::clone(&known.table)))
+            }
+            Some(_) => Ok(None),
             // The topic of a dropped or renamed view has changes, which must not pass for its rows.
             None if self.engine.objects().dropped.contains_key(name)
                 || self.engine.objects().by_topic(name).is_some() =>
             {
                 Ok(None)
             }
-            None => match self.bare_topic(name)? {
+            None => match self.named_topic(name, Naming::Bare)? {
                 None => self.audit_hidden_topic(name).map(|()| None),
                 found => Ok(found),
             },
@@ -300,17 +307,6 @@ impl Execution {
         }
     }
 
-    fn bare_topic(&self, name: &str) -> Result<Option<Arc<SourceTable>>> {
-        let look_up = self
-            .runner
-            .topics
-            .topic_table(&self.access, name, TopicName::Bare);
-        match self.wait(pin!(look_up))? {
-            Some(found) if self.is_of_dropped_table(&found.source.topic)? => Ok(None),
-            found => Ok(found),
-        }
-    }
-
     fn prefers_topic(&self, name: &str) -> bool {
         self.engine
             .prefers_topic(name, self.access.caller.principal().as_deref())
@@ -320,19 +316,22 @@ impl Execution {
         if let Some(source) = self.views.source_of(table) {
             return source;
         }
-
-        let resolved = if table.schema == TOPICS {
-            &self.resolved_topics
-        } else {
-            &self.resolved
-        };
-        Arc::clone(&resolved.lock()[&key_of(table)])
+        Arc::clone(&self.resolved.lock()[&key_of(table)])
     }
 
-    /// Returns the source of a table if its rows are the records of one topic.
-    fn stream_of(&self, table: &Table) -> Option<Arc<SourceTable>> {
-        let source = self.view_of(table).is_none().then(|| self.source_of(table));
-        source.filter(|it| it.origin != Origin::View && it.source.kind == SourceKind::Stream)
+    /// Returns the topic of a table whose rows are its records, and the column with their offsets.
+    fn stream_of(&self, table: &Table) -> Option<(String, Option<usize>)> {
+        if self.view_of(table).is_some() {
+            return None;
+        }
+        if let Some(topic) = self.topics.of(table) {
+            return Some((topic.topic().to_owned(), topic.column_at(Place::Offset)));
+        }
+
+        let stream = self.source_of(table);
+        let offset = stream.fields.iter().position(|it| it.name == "ROWOFFSET");
+        (stream.origin != Origin::View && stream.source.kind == SourceKind::Stream)
+            .then(|| (stream.source.topic.clone(), offset))
     }
 
     /// Counts a statement that reads these tables, and checks that its caller may.
@@ -341,14 +340,20 @@ impl Execution {
         self.runner.counters.queries.fetch_add(1, Relaxed);
         if !tables.is_empty() {
             self.require_setting("ksql.pull.queries.enable")?;
-            let mut sources = self.views.sources();
+            let is_stream = |it: &Arc<SourceTable>| {
+                it.origin != Origin::View && it.source.kind == SourceKind::Stream
+            };
+            let streams = self.views.sources().into_iter().filter(is_stream);
+            let mut topics = self.topics.input_topics();
+            topics.extend(streams.map(|it| it.source.topic.clone()));
+
             let mut rights = Vec::new();
             for table in tables {
                 rights.extend(self.rights_to_read(table)?);
-                sources.extend(self.view_of(table).is_none().then(|| self.source_of(table)));
+                topics.extend(self.stream_of(table).map(|(topic, _)| topic));
             }
 
-            let admission = self.wait(pin!(self.admit(&sources, rights)))?;
+            let admission = self.wait(pin!(self.admit(topics, rights)))?;
             assert!(
                 self.admission.set(admission).is_ok(),
                 "an execution has one query"
@@ -381,7 +386,7 @@ impl Execution {
     /// Checks rights and limits, and fixes the offsets at which the scans of streams end.
     async fn admit(
         &self,
-        tables: &[Arc<SourceTable>],
+        topics: Vec<String>,
         rights: Vec<web::Right>,
     ) -> Result<Admission, Failure> {
         let mut ends = BTreeMap::new();
@@ -393,19 +398,10 @@ impl Execution {
             .user_limits
             .admit(&self.access, Activity::PullQuery)
             .await?;
-        for source in tables
-            .iter()
-            .filter(|table| table.origin != Origin::View)
-            .map(|table| &table.source)
-        {
-            if source.kind == SourceKind::Stream && !ends.contains_key(&source.topic) {
-                let found = Box::pin(TopicEnds::look_up(
-                    &*self.runner.service.environment.cluster,
-                    &source.topic,
-                ))
-                .await?;
-                ends.insert(source.topic.clone(), found);
-            }
+        let cluster = &*self.runner.service.environment.cluster;
+        for topic in BTreeSet::from_iter(topics) {
+            let found = Box::pin(TopicEnds::look_up(cluster, &topic)).await?;
+            ends.insert(topic, found);
         }
 
         Ok(Admission {
@@ -419,7 +415,7 @@ impl Execution {
 /// Returns the name under which an execution keeps a table that was looked up.
 fn key_of(table: &Table) -> String {
     match table.schema.as_str() {
-        PUBLIC | TOPICS => table.name.clone(),
+        PUBLIC => table.name.clone(),
         schema => ksql_name(schema, &table.name),
     }
 }
@@ -434,17 +430,10 @@ impl Database for Execution {
         if let Some(known) = self.resolved.lock().get(name) {
             return Ok(Some(Arc::clone(&known.table)));
         }
-        let Some(found) = self.resolve(name)? else {
-            return Ok(None);
-        };
-
-        if let Some(warning) = &found.warning {
-            self.control.warnings.push(warning.clone());
+        match self.topics.named(name, Naming::Bare) {
+            Some(known) => Ok(Some(Arc::clone(&known.table))),
+            None => self.resolve(name),
         }
-
-        let mut resolved = self.resolved.lock();
-        let known = resolved.entry(key_of(&found.table)).or_insert(found);
-        Ok(Some(Arc::clone(&known.table)))
     }
 
     fn schemas(&self) -> Vec<&str> {
@@ -493,41 +482,31 @@ impl Database for Execution {
     }
 
     fn topic(&self, name: &str) -> Result<Option<Arc<Table>>> {
-        if let Some(known) = self.resolved_topics.lock().get(name) {
-            return Ok(Some(Arc::clone(&known.table)));
+        match self.named_topic(name, Naming::Qualified)? {
+            None => self.audit_hidden_topic(name).map(|()| None),
+            found => Ok(found),
         }
-
-        let look_up = self
-            .runner
-            .topics
-            .topic_table(&self.access, name, TopicName::Qualified);
-        let Some(found) = self.wait(pin!(look_up))? else {
-            return self.audit_hidden_topic(name).map(|()| None);
-        };
-        let table = Arc::clone(&found.table);
-        self.resolved_topics.lock().insert(name.to_owned(), found);
-        Ok(Some(table))
     }
 
     fn listed_topic(&self, name: &str) -> Result<Option<Arc<Table>>> {
         let elapsed = self.check()?;
         if elapsed > RESAMPLING_TIME
-            && let Some(table) = self.runner.topics.cached_topic(name)
+            && let Some(table) = self.runner.undeclared_topics.cached(name)
         {
             return Ok(Some(table));
         }
 
         let look_up = self
             .runner
-            .topics
-            .topic_table(&self.access, name, TopicName::Qualified);
+            .undeclared_topics
+            .table(&self.access, name, Naming::Qualified);
         let time = SAMPLING_TIME.saturating_sub(elapsed);
         let found = self.wait_for_catalog("the columns of some topics", time, pin!(look_up))?;
         Ok(found.flatten().map(|it| Arc::clone(&it.table)))
     }
 
     fn topics(&self) -> Result<Vec<postgres_wire::Relation>> {
-        let list = self.runner.topics.topic_relations(&self.access);
+        let list = self.runner.undeclared_topics.relations(&self.access);
         let found = self.wait_for_catalog("the topics", SAMPLING_TIME, pin!(list))?;
         Ok(found.unwrap_or_default())
     }
@@ -665,6 +644,11 @@ impl Database for Execution {
             };
         }
 
+        if let Some(topic) = self.topics.of(&request.table) {
+            self.access.caller.audit_read(topic.topic());
+            return self.scan_records_of(ScannedTable::Topic(topic), request);
+        }
+
         let table = self.source_of(&request.table);
         for topic in &table.topics {
             self.access.caller.audit_read(topic);
@@ -673,12 +657,7 @@ impl Database for Execution {
         if table.origin == Origin::View {
             return Ok(Box::new(ViewScan::open(table, self)?));
         }
-        if self.control.hides_records.load(Relaxed) {
-            return Ok(Box::new(ConcealedScan(RecordScan::open(
-                table, request, self,
-            )?)));
-        }
-        Ok(Box::new(RecordScan::open(table, request, self)?))
+        self.scan_records_of(ScannedTable::Declared(table), request)
     }
 
     fn may_outgrow(&self, kind: query::Type, modifier: i32) -> bool {
@@ -686,7 +665,7 @@ impl Database for Execution {
     }
 
     fn has_field_names(&self, table: &Table) -> bool {
-        table.schema == postgres_wire::TOPICS
+        self.topics.of(table).is_some()
             || self.view_of(table).is_some_and(|it| self.reads_topic(it))
     }
 
@@ -721,24 +700,15 @@ impl Database for Execution {
     }
 
     fn end_offset(&self, table: &Table, column: usize) -> Option<i64> {
-        let stream = self
-            .stream_of(table)
-            .filter(|it| it.fields[column].name == "ROWOFFSET")?;
-        self.ends(&stream.source.topic)
-            .offsets
-            .values()
-            .max()
-            .copied()
+        let (topic, _) = self.stream_of(table).filter(|it| it.1 == Some(column))?;
+        self.ends(&topic).offsets.values().max().copied()
     }
 
     fn estimated_rows(&self, table: &Table) -> Result<Option<u64>> {
-        let Some(stream) = self.stream_of(table) else {
+        let Some((topic, _)) = self.stream_of(table) else {
             return Ok(None);
         };
-        let count = offset_count(
-            &*self.runner.service.environment.cluster,
-            &stream.source.topic,
-        );
+        let count = offset_count(&*self.runner.service.environment.cluster, &topic);
         self.control
             .wait_checking(Box::pin(count), &|| self.check())
     }

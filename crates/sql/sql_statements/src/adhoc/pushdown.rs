@@ -63,23 +63,45 @@ pub(super) struct StreamBounds {
     pub min_time_ms: Option<i64>,
 }
 
-impl StreamBounds {
-    pub(super) fn new(table: &SourceTable, constraints: &[Constraint]) -> Self {
-        let of = |name| conditions(table, constraints, name);
-        let min_time_ms = range(&mut of("ROWTIME")).start() / 1000;
+/// The columns of a table that have the time, the partition and the offset of its records.
+pub(super) struct PositionColumns {
+    pub time: Option<usize>,
+    pub partition: Option<usize>,
+    pub offset: Option<usize>,
+}
+
+impl PositionColumns {
+    pub(super) fn of_stream(table: &SourceTable) -> Self {
+        let named = |name| table.fields.iter().position(|it| it.name == name);
         Self {
-            partitions: range(&mut of("ROWPARTITION")),
-            listed_partitions: of("ROWPARTITION").find_map(|it| {
+            // The broker knows nothing of a time that is in a column.
+            time: named("ROWTIME").filter(|_| table.source.timestamp.is_none()),
+            partition: named("ROWPARTITION"),
+            offset: named("ROWOFFSET"),
+        }
+    }
+}
+
+impl StreamBounds {
+    pub(super) fn new(columns: &PositionColumns, constraints: &[Constraint]) -> Self {
+        let of = |column: Option<usize>| {
+            let own = constraints
+                .iter()
+                .filter(move |it| Some(it.column) == column);
+            own.map(|it| &it.condition)
+        };
+        let min_time_ms = range(&mut of(columns.time)).start() / 1000;
+        Self {
+            partitions: range(&mut of(columns.partition)),
+            listed_partitions: of(columns.partition).find_map(|it| {
                 if let Condition::In(all) = it {
                     Some(all.clone())
                 } else {
                     None
                 }
             }),
-            offsets: range(&mut of("ROWOFFSET")),
-            // The broker knows nothing of a time that is in a column.
-            min_time_ms: (min_time_ms > 0 && table.source.timestamp.is_none())
-                .then_some(min_time_ms),
+            offsets: range(&mut of(columns.offset)),
+            min_time_ms: (min_time_ms > 0).then_some(min_time_ms),
         }
     }
 

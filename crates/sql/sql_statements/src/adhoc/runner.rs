@@ -5,6 +5,7 @@ use super::{
     rights_watch::{DelayedTasks, RightsWatch},
     sessions::Sessions,
     tables::AdHocTables,
+    topic_table::TopicTables,
 };
 use sql_relations::running::Relations;
 use sql_runtime::{
@@ -21,6 +22,7 @@ pub struct QueryRunner {
     pub(super) relations: Arc<Relations>,
     pub(super) ksql: Box<dyn KsqlBridge>,
     pub(super) topics: AdHocTables,
+    pub(crate) undeclared_topics: TopicTables,
     pub(super) limits: AdHocLimits,
     pub(super) counters: Counters,
     pub(super) sessions: Sessions,
@@ -38,7 +40,8 @@ impl QueryRunner {
             service: Arc::clone(&relations.service),
             relations: Arc::clone(relations),
             ksql,
-            topics: AdHocTables::new(&relations.service.environment, inference),
+            topics: AdHocTables::new(inference.planning),
+            undeclared_topics: TopicTables::new(&relations.service),
             limits,
             counters: Counters::default(),
             sessions: Sessions::default(),
@@ -59,12 +62,7 @@ impl QueryRunner {
     }
 
     pub(crate) fn planning(&self) -> &'static dyn KsqlPlanning {
-        self.topics.inference.planning
-    }
-
-    /// Returns the columns of streams, and of the topics that nobody has declared.
-    pub(crate) fn topics(&self) -> &AdHocTables {
-        &self.topics
+        self.topics.planning
     }
 
     pub fn limits(&self) -> &AdHocLimits {

@@ -1,31 +1,21 @@
-//! Streams, tables and topics with PostgreSQL's names and types.
-use super::{
-    topic_columns::{self, Part},
-    topic_ends::TopicEnds,
-};
+//! ksqlDB's streams, tables and views with PostgreSQL's names and types.
 use base::CollectOrdered;
 use parking_lot::Mutex;
-use postgres_wire::{PUBLIC, Relation, TOPICS, table_oid};
-use query::{Column, Result, Table, Type};
+use postgres_wire::{PUBLIC, table_oid};
+use query::{Column, Table, Type};
+use schema::data::Value as Datum;
 use sql_catalog::engine::{Engine, Session};
 use sql_plan::{
-    catalogue::{Format, PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
+    catalogue::{PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
     postgres::KsqlType,
     text::{self, SourceKind, SqlType, Statement, quoted},
 };
-use sql_runtime::{
-    context::{environment::Environment, ksql_planning::KsqlPlanning},
-    inference::{Inference, TopicName, topic_named},
-    request::failure::Failure,
-    rights::access::Access,
-};
+use sql_runtime::context::ksql_planning::KsqlPlanning;
 use sql_topology::topology::RowScanner;
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Weak},
 };
-
-const MAX_CACHED_TOPICS: usize = 2000;
 
 /// A stream or table, as a query sees it.
 pub(super) struct SourceTable {
@@ -34,8 +24,6 @@ pub(super) struct SourceTable {
     /// One for each column of the table.
     pub fields: Vec<SourceField>,
     pub origin: Origin,
-    /// What each query on it is told.
-    pub warning: Option<String>,
     /// Those whose rights it has.
     pub topics: Vec<String>,
     /// The columns of the latest scan, and an unused scanner for them. Building one costs more than
@@ -46,9 +34,9 @@ pub(super) struct SourceTable {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Origin {
     Declaration,
-    /// Its columns come from a sample or from the schema registry.
+    /// A topic by its bare name. Only a materialized view of an earlier release has this origin.
     Topic,
-    /// A table of the schema `topics`. Each record is a row, also a tombstone.
+    /// The same for the schema `topics`. Each record is a row, also a tombstone.
     Records,
     /// Only the name and the schema of its source mean anything, and it has no fields.
     View,
@@ -67,8 +55,22 @@ pub(super) struct SourceField {
     /// Whether the source's scanner reads it. Otherwise only its `part` says where it is.
     pub is_scanned: bool,
     pub part: Option<Part>,
-    /// What a query that reads it is told.
-    pub warning: Option<String>,
+}
+
+/// Where in a record a column is.
+#[derive(Clone)]
+pub(super) enum Part {
+    /// A member of a JSON object.
+    Member(String),
+    /// A value column of the inferred stream, and its value if the record's schema lacks it.
+    Decoded(usize, Datum),
+    Key(usize),
+    Value,
+    Headers,
+    Time,
+    Partition,
+    Offset,
+    IsDeleted,
 }
 
 impl SourceField {
@@ -129,7 +131,6 @@ impl SourceTable {
                 is_json: false,
                 is_scanned: true,
                 part: None,
-                warning: None,
             });
 
             if is_table && (source.schema.is_key(name) || (declared..visible).contains(&number)) {
@@ -149,36 +150,9 @@ impl SourceTable {
             table,
             fields,
             origin: Origin::Declaration,
-            warning: None,
             topics: vec![source.topic.clone()],
             scanner: Mutex::default(),
         }
-    }
-
-    /// Nested JSON stays as it was written. As a struct, it would lose the case of its names, and
-    /// what the sample lacks.
-    fn of_topic(name: &str, oid: u32, source: &Arc<Source>) -> Self {
-        let mut topic = Self {
-            origin: Origin::Topic,
-            ..Self::new(name, oid, source)
-        };
-        for (column, field) in Arc::make_mut(&mut topic.source)
-            .schema
-            .0
-            .iter_mut()
-            .zip(&mut topic.fields)
-        {
-            let info = if source.schema.is_key(&column.name) {
-                &source.formats.key_format
-            } else {
-                &source.formats.value_format
-            };
-            if info.format == Format::Json && Type::of(&column.kind).0 == Type::Jsonb {
-                column.kind = SqlType::String;
-                field.is_json = true;
-            }
-        }
-        topic
     }
 
     /// Returns `None` for a view that no pull query can read.
@@ -214,7 +188,6 @@ impl SourceTable {
             table: Arc::new(table),
             fields: Vec::new(),
             origin: Origin::View,
-            warning: None,
             topics: selection
                 .plan
                 .physical_plan
@@ -224,11 +197,6 @@ impl SourceTable {
                 .collect(),
             scanner: Mutex::default(),
         })
-    }
-
-    fn is_named(&self, name: &str, naming: TopicName) -> bool {
-        self.table.name == name
-            && (self.origin == Origin::Records) == (naming == TopicName::Qualified)
     }
 
     pub(super) fn rights(&self, operation: web::Operation) -> Vec<web::Right> {
@@ -273,8 +241,6 @@ fn folded_names(names: &[&str]) -> Vec<String> {
 pub(super) struct TableCache {
     /// Of the latest engine.
     sources: Mutex<(Weak<Engine>, Arc<SourceTables>)>,
-    /// Inferred columns hold for as long as their topic gets no record.
-    topics: Mutex<VecDeque<(TopicEnds, Arc<SourceTable>)>>,
 }
 
 impl TableCache {
@@ -331,156 +297,26 @@ impl TableCache {
     }
 }
 
-/// Finds the tables that ad-hoc queries name.
+/// Finds the streams, tables and views that ad-hoc queries name.
 pub(crate) struct AdHocTables {
-    environment: Arc<Environment>,
-    pub(super) inference: Arc<Inference>,
+    pub(super) planning: &'static dyn KsqlPlanning,
     cache: TableCache,
 }
 
 impl AdHocTables {
-    pub(crate) fn new(environment: &Arc<Environment>, inference: &Arc<Inference>) -> Self {
+    pub(crate) fn new(planning: &'static dyn KsqlPlanning) -> Self {
         Self {
-            environment: Arc::clone(environment),
-            inference: Arc::clone(inference),
+            planning,
             cache: TableCache::default(),
         }
     }
 
     /// Returns the declared streams, tables and views of an engine.
     pub(super) fn of(&self, engine: &Arc<Engine>) -> Arc<SourceTables> {
-        self.cache.of(engine, self.inference.planning)
-    }
-
-    /// Returns the topics that the caller may read, apart from internal ones, without columns.
-    pub(super) async fn topic_relations(&self, access: &Access) -> Result<Vec<Relation>, Failure> {
-        let topics = self.environment.cluster.topics().await?;
-        let names = Vec::from_iter(topics.keys().filter(|name| !name.starts_with('_')));
-        let rights = Vec::from_iter(
-            names
-                .iter()
-                .map(|name| web::Operation::Read.on_topic(*name)),
-        );
-        let granted = access.caller.has(&rights).await?;
-
-        let mut oids = BTreeSet::new();
-        let mut relations = Vec::new();
-        for (name, _) in names
-            .into_iter()
-            .zip(granted)
-            .filter(|(_, may_read)| *may_read)
-        {
-            let oid = (0..)
-                .map(|attempt| topic_oid(name, attempt))
-                .find(|oid| oids.insert(*oid))
-                .expect("some OID is free");
-            let table = Table {
-                oid,
-                schema: TOPICS.to_owned(),
-                name: name.clone(),
-                columns: Vec::new(),
-                key: Vec::new(),
-            };
-            relations.push(Relation {
-                table: Arc::new(table),
-                listed_columns: 0,
-                view: None,
-                comment: format!("Records of the topic {name}"),
-                may_select: true,
-                may_insert: false,
-            });
-        }
-        Ok(relations)
-    }
-
-    /// Returns a table of the schema `topics` as it was last inferred.
-    pub(super) fn cached_topic(&self, name: &str) -> Option<Arc<Table>> {
-        let cache = self.cache.topics.lock();
-        let (_, found) = cache
-            .iter()
-            .find(|(_, it)| it.is_named(name, TopicName::Qualified))?;
-        Some(Arc::clone(&found.table))
-    }
-
-    /// Returns the topic of this name as a stream, if the caller may read it.
-    pub(super) async fn topic_table(
-        &self,
-        access: &Access,
-        name: &str,
-        naming: TopicName,
-    ) -> Result<Option<Arc<SourceTable>>, Failure> {
-        let topics = self.environment.cluster.topics().await?;
-        let cache = &self.cache.topics;
-        let topic =
-            topic_named(name, &topics).or_else(|| topic_named(&name.to_ascii_uppercase(), &topics));
-        let Some(topic) = topic else { return Ok(None) };
-        if !access.may_read_topic(topic).await? {
-            return Ok(None);
-        }
-
-        let ends = TopicEnds::look_up(&*self.environment.cluster, topic).await?;
-
-        // An empty topic can get a schema at any time, so only the catalog reuses its columns.
-        let has_records = ends.offsets.values().any(|end| *end > 0);
-        if has_records
-            && let Some((_, table)) = cache
-                .lock()
-                .iter()
-                .find(|(known, it)| it.is_named(name, naming) && *known == ends)
-        {
-            return Ok(Some(Arc::clone(table)));
-        }
-
-        let Some((source, survey)) = Box::pin(self.inference.infer_source(
-            access,
-            (topic, naming),
-            &topics,
-        ))
-        .await?
-        else {
-            return Ok(None);
-        };
-
-        let registry = self.environment.host.registry.clone();
-        let described = Arc::clone(&source);
-        let look_up = move || topic_columns::latest_schema(&described, registry.as_ref());
-        let latest = self
-            .inference
-            .user_limits
-            .compute(access, look_up)
-            .await?
-            .map_err(Failure::internal)?;
-        let columns = topic_columns::of(&source, &survey, latest.as_ref());
-
-        let oid = topic_oid(topic, 0);
-        let mut table = match naming {
-            TopicName::Bare => SourceTable::of_topic(name, oid, &source),
-            TopicName::Qualified => SourceTable::new(name, oid, &source),
-        };
-        if naming == TopicName::Qualified {
-            table.replace_columns(&columns);
-        } else {
-            table.annotate(&columns, &survey);
-            table.add_hidden_columns(&columns);
-            table.warning = survey.sample_warning();
-        }
-
-        let table = Arc::new(table);
-        if has_records || naming == TopicName::Qualified {
-            let mut cache = cache.lock();
-            cache.retain(|(_, it)| !it.is_named(name, naming));
-            cache.push_front((ends, Arc::clone(&table)));
-            cache.truncate(MAX_CACHED_TOPICS);
-        }
-        Ok(Some(table))
+        self.cache.of(engine, self.planning)
     }
 }
 
 pub(super) fn select_all(view: &str) -> String {
     format!("SELECT * FROM {};", quoted(view))
-}
-
-/// No stream or table has such an OID, nor has its index or key.
-fn topic_oid(topic: &str, attempt: u32) -> u32 {
-    table_oid(topic, attempt) + 3
 }

@@ -1,11 +1,11 @@
-//! Reads the parts of a record as columns. What does not fit is NULL, and is reported.
+//! Reads an undeclared topic for a materialized view of release 0.5.0 or earlier.
+//!
+//! Such a view has stored the columns of an inferred stream, and its state rests on the values that
+//! this reader gives. All other readers of topics use the decoder of sources.
 
-use super::{
-    tables::{SourceField, SourceTable},
-    topic_columns::Part,
-};
+use super::tables::{Part, SourceField, SourceTable};
 use query::{SqlState, Type, Value, Zone};
-use row_formats::record_parts::{self, RawJson, json_string, printable};
+use row_formats::record_parts::{self, RawJson, document, json_string, printable};
 use schema::{
     RecordDecoder, SchemaId,
     data::{Decimal, Value as Datum},
@@ -17,17 +17,12 @@ use sql_plan::{
     postgres::KsqlValue,
     text::{Error, Field, SqlType},
 };
-use sql_runtime::inference::survey::document;
 use sql_topology::format::{Codec, Topic, format_of, json::Json};
 use std::{borrow::Cow, cell::LazyCell, collections::BTreeSet, sync::Arc};
 use streams::InputRecord;
 
-/// What is wrong with a record.
-pub(super) struct Misfit {
-    /// The same for many records.
-    pub what: String,
-    pub detail: String,
-}
+/// A column cannot hold what its record has, and is NULL.
+struct Misfit;
 
 pub(super) struct PartReader {
     table: Arc<SourceTable>,
@@ -93,13 +88,13 @@ impl PartReader {
         })
     }
 
-    /// Fills some columns of a row, and returns what did not fit.
+    /// Fills some columns of a row, and returns whether all of the record has fitted.
     pub(super) fn read(
         &self,
         (partition, record): (i32, &InputRecord),
         columns: &[usize],
         row: &mut [Value],
-    ) -> Vec<Misfit> {
+    ) -> bool {
         let has_key_schema = format_of(self.table.source.formats.key_format.format).is_some();
         let framed = record
             .clone()
@@ -108,7 +103,7 @@ impl PartReader {
         let text = LazyCell::new(|| self.text_of(bytes?));
         let members = LazyCell::new(|| members_of(text.as_deref()?));
         let decoded = LazyCell::new(|| self.values.read(bytes));
-        let mut misfits: Vec<Misfit> = Vec::new();
+        let mut fits = true;
 
         for &column in columns {
             let kind = self.table.table.columns[column].kind;
@@ -122,13 +117,10 @@ impl PartReader {
                         if self.table.fields[column].is_scanned
                             && has_other_spelling(members, name) =>
                     {
-                        Err(unreadable("a field has another spelling", name))
+                        Err(Misfit)
                     }
                     Some(members) => self.member(members, name, kind),
-                    _ => Err(unreadable(
-                        "the value is no JSON object",
-                        text.as_deref().unwrap_or("bytes"),
-                    )),
+                    _ => Err(Misfit),
                 },
                 Some(Part::Decoded(index, default)) => match &*decoded {
                     Ok(values) => {
@@ -142,7 +134,7 @@ impl PartReader {
                             kind,
                         ))
                     }
-                    Err(error) => Err(unreadable("the value cannot be read", &error.to_string())),
+                    Err(_) => Err(Misfit),
                 },
                 Some(Part::Key(index)) => self.key(framed.key.as_deref(), *index),
                 Some(Part::Value) => {
@@ -152,10 +144,7 @@ impl PartReader {
                     let is_nested =
                         |text| matches!(Json::parse(text), Ok(Json::Object(_) | Json::Array(_)));
                     if parsed.is_none() && text.as_deref().is_some_and(is_nested) {
-                        misfits.push(Misfit {
-                            what: "jsonb cannot hold the value, so rowvalue is a string".to_owned(),
-                            detail: format!("{:.80}", text.as_deref().unwrap_or_default()),
-                        });
+                        fits = false;
                     }
 
                     let raw = text.as_deref().map(str::as_bytes).or(bytes);
@@ -168,27 +157,19 @@ impl PartReader {
                 Some(Part::Partition) => Ok(Value::Int(partition.into())),
                 Some(Part::Offset) => Ok(Value::Int(record.offset)),
                 Some(Part::IsDeleted) => Ok(Value::Bool(bytes.is_none())),
-                None => Err(unreadable("the value cannot be read", "")),
+                None => Err(Misfit),
             };
 
-            row[column] = value.unwrap_or_else(|misfit| {
-                if misfits.iter().all(|known| known.what != misfit.what) {
-                    misfits.push(misfit);
-                }
-                Value::Null
-            });
+            fits &= value.is_ok();
+            row[column] = value.unwrap_or(Value::Null);
         }
 
         if let Some(known) = &self.known_names
             && let Some(members) = &*members
-            && let Some((name, _)) = members.iter().find(|(name, _)| !known.contains(&**name))
         {
-            misfits.push(Misfit {
-                what: "a field is only in rowvalue, because the sample lacks it".to_owned(),
-                detail: format!("{name:.80}"),
-            });
+            fits &= members.iter().all(|(name, _)| known.contains(&**name));
         }
-        misfits
+        fits
     }
 
     /// Gives the scanned columns of a row the nested members that their schema does not list.
@@ -251,12 +232,7 @@ impl PartReader {
             (_, Type::Jsonb) => parse(&json.to_string()),
             _ => None,
         };
-        value.ok_or_else(|| Misfit {
-            what: format!(
-                "{name} is no {kind} as in the sample, so it is NULL and only in rowvalue"
-            ),
-            detail: format!("{:.80}", json.to_string()),
-        })
+        value.ok_or(Misfit)
     }
 
     fn key(&self, bytes: Option<&[u8]>, index: usize) -> Result<Value, Misfit> {
@@ -264,10 +240,7 @@ impl PartReader {
             return Ok(bytes.map(printable).into());
         };
 
-        let values = self
-            .keys
-            .read(bytes)
-            .map_err(|error| unreadable("the key cannot be read", &error.to_string()))?;
+        let values = self.keys.read(bytes).map_err(|_| Misfit)?;
         Ok(values.map_or(Value::Null, |mut all| {
             Value::from_sql(all.swap_remove(index), &field.kind)
         }))
@@ -303,13 +276,6 @@ fn has_other_spelling(members: &[(Cow<'_, str>, RawJson<'_>)], name: &str) -> bo
     members
         .iter()
         .any(|(known, _)| known != name && known.eq_ignore_ascii_case(name))
-}
-
-fn unreadable(what: &str, detail: &str) -> Misfit {
-    Misfit {
-        what: format!("{what}, so its columns are NULL"),
-        detail: format!("{detail:.200}"),
-    }
 }
 
 fn converted(value: &Datum, from: &SqlType, to: Type) -> Value {

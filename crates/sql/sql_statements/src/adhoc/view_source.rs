@@ -1,8 +1,8 @@
-//! Lets a materialized view read a stream, a table or a topic as an ad-hoc query does.
+//! Lets a materialized view read a stream or a table as an ad-hoc query does. A view of an earlier
+//! release also reads an undeclared topic in this way.
 use super::{
-    record_decoder::convert_columns,
-    tables::{Origin, SourceField, SourceTable},
-    topic_columns::Part,
+    stream_decoder::convert_columns,
+    tables::{Origin, Part, SourceField, SourceTable},
     topic_rows::PartReader,
 };
 use client::partition_for_key;
@@ -38,8 +38,6 @@ pub(super) fn stored(table: &SourceTable) -> query::Result<ViewSource> {
     let kind = match table.origin {
         Origin::Declaration if source.kind == SourceKind::Table => RecordKind::Table,
         Origin::Declaration => RecordKind::Stream,
-        Origin::Topic => RecordKind::InferredStream,
-        Origin::Records => RecordKind::Topic,
         _ => {
             let name = &table.table.name;
             let message = format!(
@@ -50,18 +48,12 @@ pub(super) fn stored(table: &SourceTable) -> query::Result<ViewSource> {
         }
     };
 
-    let mut fields = Vec::new();
-    for field in &table.fields {
-        let part = field.part.as_ref().map(|it| store_part(it, &source.schema));
-        fields.push(StoredField {
-            index: field.is_scanned.then_some(field.index),
-            is_time: field.is_time,
-            is_json: field.is_json,
-            part: part
-                .transpose()
-                .map_err(|error| Error::new(SqlState::DATA_EXCEPTION, error))?,
-        });
-    }
+    let fields = table.fields.iter().map(|field| StoredField {
+        index: Some(field.index),
+        is_time: field.is_time,
+        is_json: false,
+        part: None,
+    });
     Ok(ViewSource::Records(Box::new(RecordSource {
         kind,
         topic: source.topic.clone(),
@@ -69,32 +61,12 @@ pub(super) fn stored(table: &SourceTable) -> query::Result<ViewSource> {
         formats: source.formats.clone(),
         window: source.window,
         timestamp: source.timestamp.clone(),
-        fields,
+        fields: fields.collect(),
     })))
 }
 
 fn default_codec(schema: &Schema, index: usize) -> Codec {
     Codec::internal(Vec::from_iter(schema.fields().get(index).cloned()))
-}
-
-fn store_part(part: &Part, schema: &Schema) -> Result<StoredPart, RowError> {
-    Ok(match part {
-        Part::Member(name) => StoredPart::Member(name.clone()),
-        Part::Decoded(index, default) => {
-            let json = default_codec(schema, *index).write(Some(std::slice::from_ref(default)))?;
-            StoredPart::Decoded(
-                *index,
-                String::from_utf8_lossy(&json.unwrap_or_default()).into_owned(),
-            )
-        }
-        Part::Key(index) => StoredPart::Key(*index),
-        Part::Value => StoredPart::Value,
-        Part::Headers => StoredPart::Headers,
-        Part::Time => StoredPart::Time,
-        Part::Partition => StoredPart::Partition,
-        Part::Offset => StoredPart::Offset,
-        Part::IsDeleted => StoredPart::IsDeleted,
-    })
 }
 
 fn restore_part(part: &StoredPart, schema: &Schema) -> Result<Part, RowError> {
@@ -134,7 +106,6 @@ fn restore(stored: &RecordSource, table: &Table) -> Result<SourceTable, RowError
             is_json: field.is_json,
             is_scanned: scanned.is_some(),
             part: part.transpose()?,
-            warning: None,
         });
     }
 
@@ -160,7 +131,6 @@ fn restore(stored: &RecordSource, table: &Table) -> Result<SourceTable, RowError
         table: Arc::new(table.clone()),
         fields,
         origin,
-        warning: None,
         topics: vec![stored.topic.clone()],
         scanner: Mutex::default(),
     })
@@ -284,9 +254,7 @@ impl SourceDecoder {
             && has_row
             && !self.unscanned.is_empty()
         {
-            has_misfits |= !parts
-                .read((partition, record), &self.unscanned, &mut self.row)
-                .is_empty();
+            has_misfits |= !parts.read((partition, record), &self.unscanned, &mut self.row);
         }
 
         if has_row && let Some(filter) = &mut self.filter {
@@ -332,9 +300,7 @@ impl SourceDecoder {
             // A record that does not fit inferred columns is not a bad one.
             let parts = self.parts.as_ref().ok_or(Fault::Skipped)?;
             let fits = parts.has_object(record)
-                && parts
-                    .read((partition, record), &self.scanned, &mut self.row)
-                    .is_empty();
+                && parts.read((partition, record), &self.scanned, &mut self.row);
             return if fits {
                 Ok(FilledColumns::All)
             } else {

@@ -202,9 +202,10 @@ impl<'a> ViewCreator<'a> {
                 return Err(unusable(&new.topic, "is a source of the view"));
             }
             let topic = match source {
-                ViewSource::Records(_) | ViewSource::Table(_) | ViewSource::Topic(_) => {
-                    source.topic().to_owned()
-                }
+                ViewSource::Records(_)
+                | ViewSource::Undeclared(_)
+                | ViewSource::Table(_)
+                | ViewSource::Topic(_) => source.topic().to_owned(),
                 ViewSource::View { id, .. } => self.context.result_log(id),
             };
             extents.push(extent(self.context.cluster(), &topic).await?);

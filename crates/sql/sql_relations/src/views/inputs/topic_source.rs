@@ -1,6 +1,10 @@
-//! Lets the workers of a view read a relation of `CREATE SOURCE`.
+//! Lets the workers of a view read a relation of `CREATE SOURCE`, or an undeclared topic.
 use client::partition_for_key;
-use row_formats::decoding::decoder::SourceDecoder;
+use query::Value;
+use row_formats::decoding::decoder::{
+    SourceDecoder,
+    undeclared::{TopicRecord, UndeclaredDecoder},
+};
 use sql_views::{Decoded, Fault, RowDecoder, SourceRow};
 use std::sync::Arc;
 use streams::{BoxError, InputRecord};
@@ -32,5 +36,56 @@ impl RowDecoder for TopicDecoder {
     fn explain(&mut self, partition: i32, record: &InputRecord) -> Option<String> {
         let error = self.decoder.decode(partition, record).ok()?.row.err()?;
         Some(error.message().to_owned())
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct UndeclaredRows {
+    decoder: Arc<UndeclaredDecoder>,
+    /// The columns that the view reads.
+    columns: Vec<usize>,
+    /// Has a place for each column of the topic's table.
+    row: Vec<Value>,
+}
+
+impl UndeclaredRows {
+    pub(crate) fn new(decoder: UndeclaredDecoder, read: &incremental::Source) -> Self {
+        Self {
+            decoder: Arc::new(decoder),
+            columns: read.columns.clone(),
+            row: vec![Value::Null; read.table.columns.len()],
+        }
+    }
+}
+
+impl RowDecoder for UndeclaredRows {
+    fn decode(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, BoxError> {
+        let without_row = |fault| Decoded { row: None, fault };
+        Ok(
+            match self.decoder.decode(partition, record, &mut self.row)? {
+                TopicRecord::Row(misfits) => {
+                    let values = self
+                        .columns
+                        .iter()
+                        .map(|it| std::mem::take(&mut self.row[*it]));
+                    Decoded {
+                        row: Some(SourceRow::Append(values.collect())),
+                        fault: (!misfits.is_empty()).then_some(Fault::Skipped),
+                    }
+                }
+                TopicRecord::NoRow => without_row(None),
+                TopicRecord::Unreadable(_) => without_row(Some(Fault::Skipped)),
+                TopicRecord::Unfit(_) => without_row(Some(Fault::Rejected)),
+            },
+        )
+    }
+
+    fn explain(&mut self, partition: i32, record: &InputRecord) -> Option<String> {
+        match self.decoder.decode(partition, record, &mut self.row).ok()? {
+            TopicRecord::Unreadable(error) | TopicRecord::Unfit(error) => {
+                Some(error.message().to_owned())
+            }
+            TopicRecord::Row(_) | TopicRecord::NoRow => None,
+        }
     }
 }

@@ -8,7 +8,7 @@ use crate::views::{
         output_limits,
         rejected_records::rejection_job,
         table_source::table_source,
-        topic_source::TopicDecoder,
+        topic_source::{TopicDecoder, UndeclaredRows},
     },
     sinks::{admission::admission_check, sink_job::sink_job},
 };
@@ -166,6 +166,14 @@ fn job(
                     partitions: extent.ends.len().max(1),
                 };
                 SourceFormat::Records(Box::new(move || Ok(Box::new(decoder.clone()))))
+            }
+            ViewSource::Undeclared(topic) => {
+                let registry = context.environment.host.registry.as_ref();
+                let read = &view.plan.sources()[source_index];
+                let columns = (&read.table.columns[..], &read.columns[..]);
+                let rows =
+                    UndeclaredRows::new(wait.undeclared_decoder(topic, columns, registry)?, read);
+                SourceFormat::Records(Box::new(move || Ok(Box::new(rows.clone()))))
             }
             ViewSource::Records(source) => {
                 let open = context.open_decoder;

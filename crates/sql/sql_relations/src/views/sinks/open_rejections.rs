@@ -84,7 +84,8 @@ pub(crate) async fn look_up(
 /// results could not be made exact. The tables of ksqlDB's dialect are not copied for a lookup.
 pub fn can_retry(sink: &Definition) -> bool {
     let is_readable = |(index, source): (usize, &ViewSource)| {
-        sink.plan.is_driven_by(index) || !matches!(source, ViewSource::Records(_))
+        sink.plan.is_driven_by(index)
+            || !matches!(source, ViewSource::Records(_) | ViewSource::Undeclared(_))
     };
     sink.plan.treats_events_singly() && sink.sources.iter().enumerate().all(is_readable)
 }

@@ -1,6 +1,6 @@
 //! Plans the query of a new view: it resolves its names, and compiles it if it is materialized.
 use super::Execution;
-use crate::adhoc::{tables::Origin, view_source};
+use crate::adhoc::view_source;
 use incremental::{PlanOptions, Plans, ViewPlan};
 use postgres_wire::{Context, codes, shifted, system_table, without_offset};
 use query::{
@@ -37,10 +37,14 @@ pub(crate) struct CompiledView {
     pub enum_orders: Vec<Vec<String>>,
 }
 
+/// Finds a table by its schema and its name. See [`Execution::former_topic`].
+type FormerTopic<'a> = dyn Fn(Option<&str>, &str) -> Result<Option<Arc<Table>>> + 'a;
+
 /// A catalog that notes what each name of a query means.
 struct PlanningCatalog<'a> {
     context: &'a Context,
     names: RefCell<Vec<(Name, Arc<Table>)>>,
+    former_topic: &'a FormerTopic<'a>,
     event_time: &'a dyn Fn(&Table) -> Option<usize>,
     time_value: TimeValue,
     may_outgrow: &'a dyn Fn(Type, i32) -> bool,
@@ -48,7 +52,10 @@ struct PlanningCatalog<'a> {
 
 impl Catalog for PlanningCatalog<'_> {
     fn table(&self, schema: Option<&str>, name: &str) -> Result<Option<Arc<Table>>> {
-        let found = self.context.table(schema, name)?;
+        let found = match (self.former_topic)(schema, name)? {
+            None => self.context.table(schema, name)?,
+            former => former,
+        };
         let name = Name {
             schema: schema.map(str::to_owned),
             name: name.to_owned(),
@@ -120,11 +127,18 @@ impl Execution {
         &self,
         context: &Context,
         create: &CreateView,
+        replaced: Option<&Relation>,
         zone: String,
     ) -> Result<ViewQuery> {
+        self.keep_stored_topics(replaced);
+        let former_topic = |schema: Option<&str>, name: &str| match replaced {
+            Some(view) => self.former_topic(view, schema, name),
+            None => Ok(None),
+        };
         let catalog = PlanningCatalog {
             context,
             names: RefCell::default(),
+            former_topic: &former_topic,
             event_time: &|_| None,
             time_value: TimeValue::Refused,
             may_outgrow: &|_, _| false,
@@ -143,6 +157,9 @@ impl Execution {
             let target = self.target_of(&table);
             if !matches!(target, Target::System { .. }) {
                 self.require(self.rights_to_read(&table)?)?;
+            }
+            if let Target::BareTopic(topic) = &target {
+                self.check_topic_is_storable(topic)?;
             }
             let visible = table.columns.iter().filter(|it| !it.is_hidden);
             inputs.push(Input {
@@ -175,11 +192,9 @@ impl Execution {
             };
         }
 
-        let found = self.source_of(table);
-        match found.origin {
-            Origin::Declaration | Origin::View => Target::Declared(found.source.name.clone()),
-            Origin::Topic => Target::Topic(found.source.topic.clone()),
-            Origin::Records => Target::Records(found.source.topic.clone()),
+        match self.topics.of(table) {
+            Some(topic) => topic.target(),
+            None => Target::Declared(self.source_of(table).source.name.clone()),
         }
     }
 
@@ -192,14 +207,15 @@ impl Execution {
         view_options: &ViewOptions,
         stored: &[ViewPlan],
     ) -> Result<CompiledView> {
+        self.keep_stored_topics(Some(view));
         let is_append_only = |table: &Table| {
             if let Some(source) = self.view_of(table).and_then(|it| it.source()) {
                 return !source.rows.is_keyed();
             }
 
-            self.views
-                .source_of(table)
-                .is_some_and(|it| it.source.kind == SourceKind::Stream)
+            let declared = self.views.source_of(table);
+            self.topics.of(table).is_some()
+                || declared.is_some_and(|it| it.source.kind == SourceKind::Stream)
         };
         let materialized_input = RefCell::new(None);
         let reads_event_time = Cell::new(true);
@@ -218,6 +234,7 @@ impl Execution {
         let catalog = PlanningCatalog {
             context,
             names: RefCell::default(),
+            former_topic: &|_, _| Ok(None),
             event_time: &event_time,
             time_value: match view_options.clock_interval_micros {
                 _ if view.is_frozen_table() => TimeValue::Fixed,
@@ -341,6 +358,7 @@ impl Execution {
         let rights = match (self.view_of(table), self.views.source_of(table)) {
             (Some(view), _) => self.rights_to_read_view(view)?,
             (None, Some(source)) => source.rights(Operation::Read),
+            (None, None) if self.topics.of(table).is_some() => self.rights_to_read(table)?,
             (None, None) => Vec::new(),
         };
 
@@ -381,6 +399,13 @@ impl Execution {
 
         if let Some(upstream) = self.view_of(table).and_then(|it| it.definition()) {
             return Ok(ViewSource::of_view(upstream));
+        }
+
+        if let Some(topic) = self.topics.of(table) {
+            if topic.reading().is_some() {
+                self.check_topic_is_storable(topic.topic())?;
+            }
+            return Ok(topic.source.clone());
         }
 
         let Some(source) = self.views.source_of(table) else {

@@ -1,17 +1,21 @@
-//! Reads a stream or a table for a query: fetches its records, has them decoded, keeps the limits,
+//! Reads a topic, a stream or a table for a query: fetches its records, has them decoded, keeps the limits,
 //! and reports what is wrong with them.
 use super::Execution;
 use crate::adhoc::{
     batch::{Batch, record_bytes},
     chunk::{CHUNK_BYTES, Chunk, MAX_DECODED_BYTES, Outcome},
-    pushdown::{StreamBounds, key_filter},
+    problem::Problem,
+    pushdown::{PositionColumns, StreamBounds, key_filter},
     read_ahead::{Action, ReadAhead},
-    record_decoder::{Problem, RecordDecoder},
-    tables::{Origin, SourceTable},
+    record_decoder::{RecordDecoder, RowReader},
+    stream_decoder::StreamDecoder,
+    tables::SourceTable,
     topic_read::TopicRead,
+    topic_table::TopicTable,
 };
 use postgres_wire::Database;
 use query::{Error, Result, Scan, ScanRequest, SqlState, Value};
+use row_formats::source::undeclared::Place;
 use sql_plan::text::SourceKind;
 use sql_runtime::{
     cluster::interface::{Read, Reader, StartAt, TopicRecord},
@@ -79,9 +83,24 @@ impl Input {
     }
 }
 
+pub(super) enum ScannedTable {
+    Topic(Arc<TopicTable>),
+    /// A stream or a table of ksqlDB's dialect.
+    Declared(Arc<SourceTable>),
+}
+
+impl ScannedTable {
+    fn topic(&self) -> &str {
+        match self {
+            Self::Topic(table) => table.topic(),
+            Self::Declared(table) => &table.source.topic,
+        }
+    }
+}
+
 pub(super) struct RecordScan {
     execution: Arc<Execution>,
-    table: Arc<SourceTable>,
+    table: ScannedTable,
     input: Input,
     decoder: RecordDecoder,
     /// The one that the query is reading.
@@ -100,7 +119,7 @@ pub(super) struct RecordScan {
 
 impl RecordScan {
     pub(super) fn open(
-        table: Arc<SourceTable>,
+        table: ScannedTable,
         request: &ScanRequest,
         execution: Arc<Execution>,
     ) -> Result<Self> {
@@ -109,14 +128,6 @@ impl RecordScan {
         let mut buffer = Reservation::default();
         if let Input::Topic(read) = &input {
             execution.reserve(&mut buffer, read.buffer_bytes)?;
-        }
-
-        for warning in request
-            .columns
-            .iter()
-            .filter_map(|it| table.fields[*it].warning.clone())
-        {
-            execution.control.warnings.push(warning);
         }
 
         let remaining_offsets = input.remaining_offsets();
@@ -162,7 +173,7 @@ impl RecordScan {
 
     /// Returns `None` at the end, also if it is called again.
     fn fetch(&mut self) -> Result<Option<Batch>> {
-        let topic = &self.table.source.topic;
+        let topic = self.table.topic();
         let batch = self.execution.wait(pin!(self.input.next(topic)))?;
         if batch.is_none() {
             self.input = Input::Finished;
@@ -272,6 +283,17 @@ impl RecordScan {
             Problem::CutFraction(message) => control.count_cut_fraction(message),
             Problem::Misfit { what, place } => control.count_misfit(what, place),
             Problem::Unreadable(reason) => self.skip(&reason)?,
+            // A record that does not fit inferred columns is not a bad one.
+            Problem::Unfit(reason)
+                if !self
+                    .execution
+                    .session
+                    .properties
+                    .contains_key(FAILS_ON_BAD_RECORD) =>
+            {
+                return Err(unreadable(&reason));
+            }
+            Problem::Unfit(reason) => self.skip(&reason)?,
             // A cancel also ends the wait for the registry, and is then the real cause.
             Problem::Failure(error) => return control.check().and(Err(error)),
         }
@@ -288,14 +310,8 @@ impl RecordScan {
             ..
         } = &*self.execution;
 
-        // A record that does not fit inferred columns is not a bad one.
-        let may_be_good = self.table.origin == Origin::Topic
-            && !session.properties.contains_key(FAILS_ON_BAD_RECORD);
-        if may_be_good || engine.is_enabled(session, FAILS_ON_BAD_RECORD) {
-            return Err(
-                Error::new(SqlState::DATA_EXCEPTION, format!("cannot read {reason}"))
-                    .with_hint(HOW_TO_SKIP),
-            );
+        if engine.is_enabled(session, FAILS_ON_BAD_RECORD) {
+            return Err(unreadable(reason));
         }
 
         runner.counters.skipped_records.fetch_add(1, Relaxed);
@@ -304,9 +320,13 @@ impl RecordScan {
     }
 }
 
+fn unreadable(reason: &str) -> Error {
+    Error::new(SqlState::DATA_EXCEPTION, format!("cannot read {reason}")).with_hint(HOW_TO_SKIP)
+}
+
 /// Returns a decoder for one thread. It shares no lock with those of other threads.
 fn decoder(
-    table: &Arc<SourceTable>,
+    table: &ScannedTable,
     request: &Arc<ScanRequest>,
     execution: &Execution,
 ) -> Result<RecordDecoder> {
@@ -322,10 +342,51 @@ fn decoder(
     };
 
     let registry = execution.runner.service.environment.host.registry.as_ref();
-    RecordDecoder::new(table, request, registry, RegistryWait::new(may_wait, drop))
+    let wait = RegistryWait::new(may_wait, drop);
+    let reader = match table {
+        ScannedTable::Topic(table) => {
+            let topic = table.reading().ok_or_else(postgres_wire::internal_error)?;
+            let columns = (&table.table.columns[..], &request.columns[..]);
+            RowReader::Topic(Box::new(wait.undeclared_decoder(topic, columns, registry)?))
+        }
+        ScannedTable::Declared(table) => RowReader::Stream(Box::new(StreamDecoder::new(
+            table, request, registry, wait,
+        )?)),
+    };
+    Ok(RecordDecoder::new(request, reader))
 }
 
-fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {
+fn open_input(table: &ScannedTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {
+    let positions = match table {
+        ScannedTable::Topic(table) => PositionColumns {
+            time: table.column_at(Place::Time),
+            partition: table.column_at(Place::Partition),
+            offset: table.column_at(Place::Offset),
+        },
+        ScannedTable::Declared(table) if table.source.kind == SourceKind::Table => {
+            return open_table(table, request, execution);
+        }
+        ScannedTable::Declared(table) => PositionColumns::of_stream(table),
+    };
+
+    execution.require_setting("ksql.query.pull.stream.enabled")?;
+    let cluster = &execution.runner.service.environment.cluster;
+    let Some(client) = cluster.client() else {
+        return Ok(Input::Reader(
+            cluster.read(vec![table.topic().to_owned()], StartAt::Beginning),
+        ));
+    };
+
+    let ends = execution.ends(table.topic());
+    let bounds = StreamBounds::new(&positions, &request.constraints);
+    execution.wait(pin!(async {
+        Ok(Input::Topic(Box::new(
+            TopicRead::open(client, ends, &bounds, request.limit).await?,
+        )))
+    }))
+}
+
+fn open_table(table: &SourceTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {
     let Execution {
         runner,
         access,
@@ -335,49 +396,31 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
     } = execution;
     let source = &table.source;
 
-    if source.kind == SourceKind::Table {
-        let keys = key_filter(table, &request.constraints);
-        if !keys.is_lookup() {
-            execution.require_setting("ksql.query.pull.table.scan.enabled")?;
-        }
-
-        let read = runner.ksql.read_table(TableRequest {
-            access,
-            engine,
-            session,
-            source,
-            keys: &keys,
-        });
-        let scan = execution.wait(pin!(read))?;
-        if scan.unreadable > 0 {
-            execution.control.count_skipped(scan.unreadable, &|| {
-                format!(
-                    "in the topic {}, and the processing log says why",
-                    source.topic
-                )
-            });
-        }
-        if let Some(warning) = scan.warning {
-            execution.control.warnings.push(warning);
-        }
-        return Ok(Input::Table(scan.records));
+    let keys = key_filter(table, &request.constraints);
+    if !keys.is_lookup() {
+        execution.require_setting("ksql.query.pull.table.scan.enabled")?;
     }
 
-    execution.require_setting("ksql.query.pull.stream.enabled")?;
-    let cluster = &runner.service.environment.cluster;
-    let Some(client) = cluster.client() else {
-        return Ok(Input::Reader(
-            cluster.read(vec![source.topic.clone()], StartAt::Beginning),
-        ));
-    };
-
-    let ends = execution.ends(&source.topic);
-    let bounds = StreamBounds::new(table, &request.constraints);
-    execution.wait(pin!(async {
-        Ok(Input::Topic(Box::new(
-            TopicRead::open(client, ends, &bounds, request.limit).await?,
-        )))
-    }))
+    let read = runner.ksql.read_table(TableRequest {
+        access,
+        engine,
+        session,
+        source,
+        keys: &keys,
+    });
+    let scan = execution.wait(pin!(read))?;
+    if scan.unreadable > 0 {
+        execution.control.count_skipped(scan.unreadable, &|| {
+            format!(
+                "in the topic {}, and the processing log says why",
+                source.topic
+            )
+        });
+    }
+    if let Some(warning) = scan.warning {
+        execution.control.warnings.push(warning);
+    }
+    Ok(Input::Table(scan.records))
 }
 
 impl Scan for RecordScan {

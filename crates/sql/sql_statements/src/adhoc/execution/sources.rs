@@ -19,7 +19,10 @@ use sql_catalog::{
 };
 use sql_relations::relations::sources::service::SourceSnapshot;
 use sql_runtime::{
-    cluster::range::{BUFFER_BYTES, RangeReader},
+    cluster::{
+        range::{BUFFER_BYTES, RangeReader},
+        sample::{Sample, sample},
+    },
     runtime::row_memory::Reservation,
 };
 use std::{
@@ -124,14 +127,17 @@ impl Execution {
         }
 
         let decoder = sources.decoder(source)?;
-        let sample = self.wait_for(self.runner.topics.inference.sample(&source.topic))?;
-        let checked = sample.map_err(system_error).and_then(|(records, _)| {
-            let warnings = sample_check::check(&decoder, &records)?;
-            if !records.is_empty() {
-                sources.remember_sample(source, &decoder.findings().get());
-            }
-            Ok(warnings)
-        });
+        let cluster = &*self.runner.service.environment.cluster;
+        let sample = self.wait_for(sample(cluster, &source.topic))?;
+        let checked = sample
+            .map_err(system_error)
+            .and_then(|Sample { records, .. }| {
+                let warnings = sample_check::check(&decoder, &records)?;
+                if !records.is_empty() {
+                    sources.remember_sample(source, &decoder.findings().get());
+                }
+                Ok(warnings)
+            });
         match checked {
             Ok(warnings) => {
                 self.warn_of_source(source, &decoder.findings().get())?;

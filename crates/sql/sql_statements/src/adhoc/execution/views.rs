@@ -11,13 +11,7 @@ use sql_catalog::catalog::{
 use sql_relations::views::{
     copy::ViewSnapshot, read::common_moment::ViewRead, rights::to_read_sources,
 };
-use sql_runtime::{
-    inference::TopicName,
-    rights::{
-        access::Access,
-        roles::{Roles, role_of},
-    },
-};
+use sql_runtime::rights::roles::{Roles, role_of};
 use std::{
     collections::{BTreeMap, BTreeSet},
     pin::pin,
@@ -130,6 +124,9 @@ impl Execution {
     /// Returns what the caller needs to read a table that a statement names. It fails if the caller
     /// relies on a grant that gives nothing.
     pub(super) fn rights_to_read(&self, table: &Table) -> Result<Vec<Right>> {
+        if let Some(topic) = self.topics.of(table) {
+            return Ok(vec![Operation::Read.on_topic(topic.topic())]);
+        }
         let Some(view) = self.view_of(table) else {
             return Ok(self.source_of(table).rights(Operation::Read));
         };
@@ -185,20 +182,12 @@ impl Execution {
             return Ok(Some(Arc::clone(&known.table)));
         }
 
-        let server = Access::unrestricted(&self.runner.service.engine);
-        let topic = |name: &str, naming| {
-            self.wait(pin!(self.runner.topics.topic_table(&server, name, naming)))
-        };
         let found = match target {
             Target::View(_) => None,
             Target::System { schema, name } => return Ok(system_table(schema, name)),
             Target::Declared(name) => self.declared(name),
-            // Rights are checked for this spelling of the topic, so no other may take its place.
-            Target::Topic(name) => {
-                topic(name, TopicName::Bare)?.filter(|it| it.source.topic == *name)
-            }
-            Target::Records(name) => {
-                topic(name, TopicName::Qualified)?.filter(|it| it.source.topic == *name)
+            Target::BareTopic(_) | Target::Topic(_) | Target::Records(_) => {
+                return self.input_topic(target);
             }
         };
 

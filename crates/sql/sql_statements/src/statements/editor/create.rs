@@ -12,6 +12,7 @@ use sql_catalog::{
         indexes::Index,
         objects::ksql_name,
         relation::{Generations, Relation, RelationKind, ViewColumn, ViewQuery},
+        sink::SinkView,
     },
     engine::object_changes::duplicate,
     options::statements::stored_options,
@@ -233,9 +234,15 @@ impl Editor<'_> {
         }
 
         let options = stored_options(create)?;
+        let name = match create.kind {
+            Kind::Sink => SinkView::relation_name(&create.name.name),
+            _ => create.name.name.clone(),
+        };
+        let replaced = self.objects.relation(&self.schema_for(&create.name), &name);
         let query = self.scope.execution.resolve_query(
             &self.scope.context,
             create,
+            replaced.map(|it| &**it),
             self.scope.client.state.zone_name(),
         )?;
         Ok(ViewQuery { options, ..query })

@@ -1,12 +1,12 @@
 //! Turns a `CREATE SOURCE` with `*`, or without columns, into one that names its columns and formats.
 use super::{Editor, unsupported};
-use crate::adhoc::source_columns::{KeyContent, KeyShape, TopicShape};
 use postgres_wire::codes;
 use query::{
     Column, Error, Result, SqlState, Type,
     definition::{ColumnDefinition, CreateSource, OptionValue, SourceSystem, TableConstraint},
     quote_identifier,
 };
+use row_formats::inference::{KeyContent, KeyShape, TopicShape, columns::TEXT_COLUMN};
 use sql_catalog::{
     catalog::source::{RecordFormat, TopicSource},
     options::{
@@ -89,13 +89,13 @@ impl Editor<'_> {
                 };
                 return Err(error.with_hint(format!("Produce some records first. {LIST_COLUMNS}")));
             }
-            shape.columns.push(Column::new("body", Type::Text));
+            shape.columns.push(Column::new(TEXT_COLUMN, Type::Text));
         }
 
         add_key_columns(&mut shape, create, replaced)?;
         let expanded = with_shape(create, &shape, has_key);
         Ok(ExpandedSource {
-            summary: summary(&expanded, &shape)?,
+            summary: summary(&expanded)?,
             create: expanded,
         })
     }
@@ -137,7 +137,7 @@ impl Editor<'_> {
         }
 
         client.access.caller.audit_read(topic);
-        client.wait(client.runner.topics().topic_shape(&client.access, topic))
+        client.wait(client.runner.undeclared_topics.shape(&client.access, topic))
     }
 }
 
@@ -147,20 +147,16 @@ fn stored_shape(old: &TopicSource, create: &CreateSource) -> TopicShape {
     let columns = old.description.columns.iter().enumerate();
     let kept =
         columns.filter(|(index, it)| old.expression_of(*index).is_none() || is_listed(&it.name));
-    TopicShape {
-        format: old.format,
-        key: KeyShape {
-            format: old.key_format,
-            content: KeyContent::Unknown,
-        },
-        columns: kept.map(|(_, it)| it.column()).collect(),
-        likely_times: Vec::new(),
-    }
+    let key = KeyShape {
+        format: old.key_format,
+        content: KeyContent::Unknown,
+    };
+    TopicShape::declared(old.format, key, kept.map(|(_, it)| it.column()).collect())
 }
 
 /// Adds new fields at the end, and follows a schema that has widened a number. Readers rely on the
 /// other columns, even if this sample lacks them.
-fn extended(mut stored: TopicShape, sampled: TopicShape) -> TopicShape {
+fn extended(mut stored: TopicShape, mut sampled: TopicShape) -> TopicShape {
     if sampled.columns.is_empty() {
         return stored;
     }
@@ -186,10 +182,8 @@ fn extended(mut stored: TopicShape, sampled: TopicShape) -> TopicShape {
     };
     let new = Vec::from_iter(sampled.columns.iter().filter(|it| is_new(it)).cloned());
     stored.columns.extend(new);
-    TopicShape {
-        columns: stored.columns,
-        ..sampled
-    }
+    sampled.columns = stored.columns;
+    sampled
 }
 
 /// Whether a later schema may have the second type in the place of the first, with more values.
@@ -303,7 +297,7 @@ fn with_overrides(found: &[Column], listed: &[ColumnDefinition]) -> Vec<ColumnDe
     columns
 }
 
-fn summary(create: &CreateSource, shape: &TopicShape) -> Result<String> {
+fn summary(create: &CreateSource) -> Result<String> {
     let columns = &create.table.columns;
     let declared = columns.iter().map(|it| {
         format!(
@@ -312,23 +306,9 @@ fn summary(create: &CreateSource, shape: &TopicShape) -> Result<String> {
             it.kind.format(it.modifier)
         )
     });
-    let mut summary = format!(
+    Ok(format!(
         " It reads {}, with the columns ({}).",
         plain_option(create, &SOURCE_FORMAT)?.unwrap_or_default(),
         Vec::from_iter(declared).join(", ")
-    );
-
-    let is_text = |time: &&Column| {
-        columns
-            .iter()
-            .any(|it| it.name == time.name && it.kind == Type::Text)
-    };
-    let times = shape.likely_times.iter().filter(is_text);
-    let advice = Vec::from_iter(
-        times.map(|it| format!("{} {}", quote_identifier(&it.name), it.kind.name())),
-    );
-    if !advice.is_empty() {
-        summary += &format!(" To read times as times, write (*, {}).", advice.join(", "));
-    }
-    Ok(summary)
+    ))
 }

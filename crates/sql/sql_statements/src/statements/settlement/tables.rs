@@ -109,7 +109,7 @@ fn is_input(relation: &Relation, input: &ViewSource) -> bool {
         ViewSource::Table(table) => relation.stored().is_some_and(|it| it.id == table.id),
         ViewSource::Topic(source) => relation.source().is_some_and(|it| it.rows == **source),
         ViewSource::View { id, .. } => relation.definition().is_some_and(|it| it.id == *id),
-        ViewSource::Records(_) => false,
+        ViewSource::Undeclared(_) | ViewSource::Records(_) => false,
     }
 }
 

@@ -1,0 +1,196 @@
+//! The undeclared topics that one statement reads.
+use super::{
+    Execution,
+    scan::{RecordScan, ScannedTable},
+    views::ConcealedScan,
+};
+use crate::adhoc::topic_table::TopicTable;
+use parking_lot::Mutex;
+use postgres_wire::codes;
+use query::{Error, Result, Scan, ScanRequest, Table};
+use row_formats::inference::columns::Naming;
+use sql_catalog::catalog::{
+    definition::{RecordKind, ViewSource},
+    relation::{Relation, Target},
+};
+use sql_runtime::rights::access::Access;
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+/// The tables that were looked up, so that a name means the same until the end.
+#[derive(Default)]
+pub(super) struct TopicReads {
+    /// Those that the statement names.
+    named: Mutex<Vec<Arc<TopicTable>>>,
+    /// Those behind views. The caller may have no right to name them.
+    inputs: Mutex<BTreeMap<Target, Arc<TopicTable>>>,
+    /// Those that the view which is being replaced has stored in the form of an earlier release.
+    stored: Mutex<Vec<Arc<TopicTable>>>,
+}
+
+impl TopicReads {
+    pub(super) fn named(&self, name: &str, naming: Naming) -> Option<Arc<TopicTable>> {
+        let named = self.named.lock();
+        let mut tables = named.iter();
+        tables
+            .find(|it| it.table.name == name && it.naming == naming)
+            .cloned()
+    }
+
+    /// Returns the topics behind the views that the statement reads.
+    pub(super) fn input_topics(&self) -> Vec<String> {
+        let inputs = self.inputs.lock();
+        inputs.values().map(|it| it.topic().to_owned()).collect()
+    }
+
+    pub(super) fn of(&self, table: &Table) -> Option<Arc<TopicTable>> {
+        let mut all = self.stored.lock().clone();
+        all.extend(self.inputs.lock().values().cloned());
+        all.extend(self.named.lock().iter().cloned());
+
+        // Two namings of one topic can have equal columns.
+        let same = all.iter().find(|it| std::ptr::eq(&*it.table, table));
+        same.or_else(|| all.iter().find(|it| *it.table == *table))
+            .cloned()
+    }
+}
+
+impl Execution {
+    /// Returns a topic that the statement names, if the caller may read it.
+    pub(super) fn named_topic(&self, name: &str, naming: Naming) -> Result<Option<Arc<Table>>> {
+        if let Some(known) = self.topics.named(name, naming) {
+            return Ok(Some(Arc::clone(&known.table)));
+        }
+
+        let look_up = self
+            .runner
+            .undeclared_topics
+            .table(&self.access, name, naming);
+        let Some(found) = self.wait(pin!(look_up))? else {
+            return Ok(None);
+        };
+        if naming == Naming::Bare && self.is_of_dropped_table(found.topic())? {
+            return Ok(None);
+        }
+
+        if let Some(warning) = &found.warning {
+            self.control.warnings.push(warning.clone());
+        }
+        let table = Arc::clone(&found.table);
+        self.topics.named.lock().push(found);
+        Ok(Some(table))
+    }
+
+    /// Returns the table of a view's input, if that is a topic that exists.
+    pub(super) fn input_topic(&self, target: &Target) -> Result<Option<Arc<Table>>> {
+        let (topic, naming) = match target {
+            Target::Records(topic) => (topic, Naming::Qualified),
+            Target::BareTopic(topic) => (topic, Naming::Bare),
+            Target::Topic(topic) => (topic, Naming::FormerBare),
+            Target::View(_) | Target::Declared(_) | Target::System { .. } => return Ok(None),
+        };
+        if let Some(stored) = self
+            .topics
+            .stored
+            .lock()
+            .iter()
+            .find(|it| it.target() == *target)
+        {
+            return Ok(Some(Arc::clone(&stored.table)));
+        }
+        if let Some(known) = self.topics.inputs.lock().get(target) {
+            return Ok(Some(Arc::clone(&known.table)));
+        }
+
+        let server = Access::unrestricted(&self.runner.service.engine);
+        let found = self.wait(pin!(
+            self.runner.undeclared_topics.table(&server, topic, naming)
+        ))?;
+
+        // Rights are checked for this spelling of the topic, so no other may take its place.
+        Ok(found.filter(|it| it.topic() == topic).map(|found| {
+            let table = Arc::clone(&found.table);
+            self.topics.inputs.lock().insert(target.clone(), found);
+            table
+        }))
+    }
+
+    /// Lets the view that is planned next read its topics as its committed generation does, if an
+    /// earlier release has stored that. Its state rests on those types and values.
+    pub(super) fn keep_stored_topics(&self, view: Option<&Relation>) {
+        let engine = self.runner.service.engine.current();
+        let committed = view.and_then(|it| engine.objects().relations.get(&it.id));
+
+        let mut tables = Vec::new();
+        if let Some(definition) = committed.and_then(|it| it.definition()) {
+            for (source, read) in definition.sources.iter().zip(definition.plan.sources()) {
+                let naming = match source {
+                    ViewSource::Records(it) if it.kind == RecordKind::Topic => Naming::Qualified,
+                    ViewSource::Records(it) if it.kind == RecordKind::InferredStream => {
+                        Naming::FormerBare
+                    }
+                    _ => continue,
+                };
+                tables.push(Arc::new(TopicTable {
+                    table: Arc::new(Table::clone(&read.table)),
+                    naming,
+                    source: source.clone(),
+                    warning: None,
+                }));
+            }
+        }
+        *self.topics.stored.lock() = tables;
+    }
+
+    /// Returns what a name in the new query of a view means, if that view has read a topic by it
+    /// in the way of an earlier release.
+    pub(super) fn former_topic(
+        &self,
+        replaced: &Relation,
+        schema: Option<&str>,
+        name: &str,
+    ) -> Result<Option<Arc<Table>>> {
+        let mut inputs = replaced.query.inputs.iter();
+        let Some(input) = inputs.find(|it| it.schema.as_deref() == schema && it.name == name)
+        else {
+            return Ok(None);
+        };
+
+        let is_stored = self
+            .topics
+            .stored
+            .lock()
+            .iter()
+            .any(|it| it.target() == input.target);
+        if is_stored || matches!(input.target, Target::Topic(_)) {
+            self.input_topic(&input.target)
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// Refuses to store a view over an undeclared topic while a rollback is possible.
+    pub(super) fn check_topic_is_storable(&self, topic: &str) -> Result<()> {
+        let feature = format!("a new view or sink over the undeclared topic {topic}");
+        let check = self.runner.service.commands.check_new_format(&feature);
+        self.control.wait(Box::pin(check))?.map_err(|refusal| {
+            Error::new(codes::NOT_IN_PREREQUISITE_STATE, refusal)
+                .with_hint("Until then, declare the topic with CREATE SOURCE, and read that.")
+        })
+    }
+
+    pub(super) fn scan_records_of(
+        self: Arc<Self>,
+        table: ScannedTable,
+        request: &ScanRequest,
+    ) -> Result<Box<dyn Scan>> {
+        if self.control.hides_records.load(Relaxed) {
+            let scan = RecordScan::open(table, request, self)?;
+            return Ok(Box::new(ConcealedScan(scan)));
+        }
+        Ok(Box::new(RecordScan::open(table, request, self)?))
+    }
+}
