@@ -5,13 +5,14 @@ use super::logs::offsets;
 use crate::{
     instance::shared::{Shared, now_ms},
     model::{error::Error, ids::TaskId, log_fingerprint::LogFingerprint},
-    planning::restore,
+    planning::{flows::topics_behind, restore},
     processing::task::Task,
 };
 use client::{
     TopicPartition,
     admin::{CommittedOffset, IsolationLevel, OffsetSpec},
 };
+use std::collections::BTreeSet;
 
 /// An application that has stopped at a loss finds it again at its next start, which comes after the
 /// time that a person has accepted losses until. So that time counts for this much longer.
@@ -72,6 +73,15 @@ pub(super) async fn check_state_without_offsets(
     }
 
     if !restore::is_stateful(&shared.topology, id) {
+        if has_committed && feeds_kept_state(shared, inputs).await? {
+            let loss = format!(
+                "the committed offsets of task {id} were deleted or have expired, but the state \
+                 that it feeds is still there, so that can count records twice or lack some"
+            );
+            report_lost_position(shared, &loss)?;
+            return Ok(true);
+        }
+
         // Deleting the group is the usual way to run such a task over its input again.
         if has_committed {
             tracing::warn!(
@@ -141,6 +151,26 @@ pub(super) fn check_promotion(
         report_lost_position(shared, &loss)?;
     }
     Ok(is_lost)
+}
+
+/// Returns whether the records of these inputs are repartitioned for tasks with state, and those
+/// still have their offsets. That happens if only the input was created again. A reset of the
+/// application deletes the repartition topics, and their offsets with them.
+async fn feeds_kept_state(shared: &Shared, inputs: &[TopicPartition]) -> Result<bool, Error> {
+    let application = &shared.config.application_id;
+    let topology = shared.current_topology();
+    let mut downstream = BTreeSet::new();
+    for at in inputs {
+        downstream.extend(topics_behind(&topology, application, &at.topic, false));
+    }
+
+    let has_changelog = !downstream.is_subset(&shared.repartitions);
+    if !has_changelog {
+        return Ok(false);
+    }
+
+    let committed = shared.admin.group_offsets(application).await?;
+    Ok(committed.keys().any(|at| downstream.contains(&at.topic)))
 }
 
 async fn has_had_records(shared: &Shared, inputs: &[TopicPartition]) -> Result<bool, Error> {

@@ -1,5 +1,5 @@
 //! Committed offsets that no longer belong to the results.
-use crate::{LIMIT, Place, last, wait_for};
+use crate::{LIMIT, Place, last, outdated_state, wait_for};
 use client::{Admin, TopicPartition, admin::CommittedOffset};
 use mainstem_streams::{Application, prelude::*, serde::Str};
 
@@ -186,4 +186,36 @@ async fn an_offset_of_an_earlier_topic_is_a_loss_unless_a_person_has_set_it() {
         assert_eq!(count_after(&place, "b").await, "1");
         application.stop().await.unwrap();
     }
+}
+
+/// The task that reads the input has no state, and the one with the state still has its offsets.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_input_that_was_created_again_is_a_loss_before_a_repartitioning_too() {
+    let builder = StreamsBuilder::new();
+    builder
+        .stream("in", Consumed::with(Str, Str))
+        .group_by(|_, value| value.clone(), Grouped::with(Str, Str))
+        .count(Materialized::named("counts").without_cache())
+        .to_stream()
+        .map_values(|_, count| count.to_string())
+        .to("out", Produced::with(Str, Str));
+    let topology = builder.build().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+
+    let mut place = Place::new().await;
+    place.create("in", 1).await;
+    place.create("out", 1).await;
+    let application = outdated_state::start(&place, &topology, folder.path()).await;
+    place.send("in", [("k".into(), "a".into())]).await;
+    place.read_until("out", |out| !out.is_empty()).await;
+    application.stop().await.unwrap();
+
+    Admin::new(&place.cluster).delete_topic("in").await.unwrap();
+    place.create("in", 1).await;
+    place = Place::at(place.address, place._broker, place.prefix).await;
+
+    let application = outdated_state::start(&place, &topology, folder.path()).await;
+    let outcome = application.run_until(tokio::time::sleep(LIMIT)).await;
+    let error = outcome.unwrap_err().to_string();
+    assert!(error.contains("the state that it feeds"), "{error}");
 }

@@ -20,7 +20,7 @@ use std::{
 
 const MEMORY: u64 = 16 << 20;
 
-async fn start(place: &Place, topology: &Topology, folder: &Path) -> Application {
+pub(crate) async fn start(place: &Place, topology: &Topology, folder: &Path) -> Application {
     let config = Config {
         state: State::on_disk(folder, MEMORY).unwrap(),
         ..place.config("app")
