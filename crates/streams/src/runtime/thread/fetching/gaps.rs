@@ -52,13 +52,28 @@ impl Inputs {
                 // Any later start would lose records that are still there.
                 self.consumer.seek(at, earliest)?;
             }
-            OffsetOutOfRange { offset, latest, .. } if !self.is_recreated(tasks, at) => {
-                let loss = format!(
-                    "{at} has lost its end: it was processed up to offset {offset}, and ends at \
-                     {latest}"
-                );
+            _ if self.is_recreated(tasks, at) => {
+                // The monitor stops the application, unless only a pattern names the topic.
+                tracing::warn!("{application}: {gap}; it goes on at {reset:?}");
+                self.resets.push((at.clone(), reset));
+            }
+            _ => {
+                // The results have all that is left, so an earlier start would count it twice.
+                let start = match gap {
+                    OffsetOutOfRange { latest, .. } if shared.config.is_exactly_once() => {
+                        Start::Offset(latest)
+                    }
+                    LogTruncated {
+                        divergent: Some(offset),
+                        ..
+                    } => Start::Offset(offset),
+                    _ => reset,
+                };
+                self.resets.push((at.clone(), start));
+
                 // New records can take the lost offsets before the next start, which would then
                 // find no gap. So the loss is committed before it stops the application.
+                let loss = format!("{at} has lost its end, which was processed already ({gap})");
                 self.loss_to_commit = report_lost_position(shared, &loss).err();
                 if let Some(running) = tasks.active.get_mut(id) {
                     if !is_loss_accepted(shared) {
@@ -66,25 +81,6 @@ impl Inputs {
                     }
                     running.has_worked = true;
                 }
-
-                // The results have all that is left, so an earlier start would count it twice.
-                let start = if shared.config.is_exactly_once() {
-                    Start::Offset(latest)
-                } else {
-                    reset
-                };
-                self.resets.push((at.clone(), start));
-            }
-            _ => {
-                let start = match gap {
-                    LogTruncated {
-                        divergent: Some(offset),
-                        ..
-                    } => Start::Offset(offset),
-                    _ => reset,
-                };
-                tracing::warn!("{application}: {gap}; it goes on at {start:?}");
-                self.resets.push((at.clone(), start));
             }
         }
         Ok(())
