@@ -277,9 +277,15 @@ def test_a_topic_that_was_created_again_gives_way_under_running_parts(tmp_path: 
 
         cluster.run("topic", "delete", "orders")
         pipeline.write(5)
+        pipeline.expect_problem("accept-loss sink", "was created again")
+        accept_loss(pipeline, "sink")
+        pipeline.expect_problem("TOTALS", "position")
+        pipeline.sql.query("ALTER QUERY TOTALS ACCEPT LOSS")
         pipeline.expect(105, "sink", "table", "stream")
         pipeline.expect_problem("live")
         cluster.run("undo", "topic", "orders", "--replace")
+        pipeline.expect_problem("accept-loss sink", "was created again")
+        accept_loss(pipeline, "sink")
 
         # Those that have followed the newer topic keep its records, and repeat no others.
         pipeline.write(10)
