@@ -124,7 +124,7 @@ impl Sink {
         self.note_deletion(&format!("topic {old_id}"), message)
     }
 
-    fn note_deletion(&self, id: &str, message: String) -> Result<()> {
+    pub(super) fn note_deletion(&self, id: &str, message: String) -> Result<()> {
         /// How long a deletion that nobody has accepted needs attention.
         const RECENT: Duration = Duration::from_secs(300);
         let mut expiry = Instant::now();

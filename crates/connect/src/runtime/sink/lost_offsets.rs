@@ -2,11 +2,16 @@
 //!
 //! The worker's store remembers for which partitions there were any. A reset through the REST API
 //! forgets that. Deleting the group is also a usual way to write everything again, and cannot be
-//! told from an expiry, so the sink warns and goes on.
+//! told from an expiry, so the sink warns and goes on. But if Kafka has deleted records, nobody
+//! knows any more whether the sink had read them, so that counts like deleted input.
 
 use super::Sink;
 use crate::{Result, connector::Offsets, runtime::losses::Losses};
-use client::TopicPartition;
+use base::CollectOrdered;
+use client::{
+    Admin, Cluster, TopicPartition,
+    admin::{IsolationLevel, OffsetSpec},
+};
 
 impl Sink {
     /// Stores the partitions for which this task has just made its first commit.
@@ -52,12 +57,40 @@ impl Sink {
         });
 
         for of_topic in lost.chunk_by(|a, b| a.topic == b.topic) {
-            self.warn(format!(
-                "its committed offsets of the topic {} were deleted or have expired, so it may \
-                 write records again or skip some",
-                of_topic[0].topic
-            ));
+            let topic = &of_topic[0].topic;
+            let gone =
+                format!("its committed offsets of the topic {topic} were deleted or have expired");
+
+            if Self::has_deleted_records(&self.logs.cluster, of_topic).await? {
+                let topic_id = self.logs.identity(topic).topic_id.unwrap_or_default();
+                let message = format!("{gone}, and so have records that it may not have read");
+                self.note_deletion(&format!("offsets in topic {topic_id}"), message)?;
+            } else {
+                self.warn(format!(
+                    "{gone}, so it may write records again or skip some"
+                ));
+            }
         }
         Ok(())
+    }
+
+    async fn has_deleted_records(
+        cluster: &Cluster,
+        partitions: &[&TopicPartition],
+    ) -> Result<bool> {
+        let requested = partitions
+            .iter()
+            .map(|at| ((*at).clone(), OffsetSpec::Earliest))
+            .collect_map();
+        let admin = Admin::new(cluster);
+
+        let mut has_deleted = false;
+        for (_, start) in admin
+            .list_offsets(&requested, IsolationLevel::ReadUncommitted)
+            .await
+        {
+            has_deleted |= start?.offset > Some(0);
+        }
+        Ok(has_deleted)
     }
 }

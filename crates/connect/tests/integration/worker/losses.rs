@@ -371,3 +371,29 @@ async fn a_sink_warns_of_missing_offsets_unless_they_were_reset() {
             .await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn missing_offsets_hide_no_deleted_records() {
+    let mut place = Fixture::new();
+    place.produce(0..5).await;
+    place.collect("t", &[]).await;
+    place.has_taken(0..5).await;
+    place.restart().await;
+
+    place.produce(5..9).await;
+    let admin = Admin::new(&place.cluster().await);
+    admin.delete_group("connect-collect").await.unwrap();
+    admin
+        .delete_records(&[(TopicPartition::new("t", 0), 7)].into())
+        .await
+        .all::<Vec<_>>()
+        .unwrap();
+
+    place.world.taken.lock().unwrap().clear();
+    place.collect("t", &[]).await;
+    let reason = place.state("collect", State::Failed).await;
+    assert!(reason.contains("may not have read"), "{reason}");
+
+    place.connect.accept_loss("collect").await.unwrap();
+    place.has_taken(7..9).await;
+}
