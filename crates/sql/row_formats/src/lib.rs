@@ -4,11 +4,13 @@
 //!
 //! | layer | what it has |
 //! |---|---|
-//! | `errors`, `record_parts` | Errors of the system; a record's time, headers and raw JSON. |
-//! | `source`, `target` | What commands store about how a topic is read or written. |
+//! | `errors`, `record_parts`, `connect_codec` | Errors of the system; a record's time, headers and raw JSON; Connect's types. |
+//! | `source`, `target` (each one module) | What commands store about how a topic is read or written. |
 //! | `findings` | What readers notice in records that still become rows. |
-//! | `decoding`, `encoder` | The decoder of sources, and the encoder of sinks. |
-//! | `inference` | The formats and the columns of a topic that nobody has declared. |
+//! | `decoding` | The decoder of sources. |
+//! | `encoder` (each one module) | The encoder of sinks. |
+//! | `inference` (each one module) | The formats and the columns of a topic that nobody has declared. |
+//! | `view_topic` | The records of a materialized view's topic. |
 //!
 //! It opens no connection. It blocks only on the schema registry that its caller passes in.
 //!
@@ -18,6 +20,7 @@
     reason = "the crate is internal, and its types hold records"
 )]
 
+mod connect_codec;
 pub mod decoding;
 pub mod encoder;
 pub mod errors;
@@ -26,3 +29,4 @@ pub mod inference;
 pub mod record_parts;
 pub mod source;
 pub mod target;
+pub mod view_topic;

@@ -2,6 +2,7 @@
 //! on the registry.
 use super::{KeyContent, KeyShape};
 use crate::{
+    connect_codec::connect_codec,
     decoding::{
         avro::converted_type,
         reader_schema::{message_path, of_version},
@@ -11,10 +12,9 @@ use crate::{
 };
 use query::{Column, Type};
 use schema::{
-    Codec, Mapping, Options, SchemaId,
+    Codec, SchemaId,
     avro::LOGICAL_TYPE,
     data::{Field, Fields, Kind, Logical, Schema},
-    json_schema::Decimals,
     registry::{Format, Registry, Version},
 };
 use std::sync::Arc;
@@ -77,7 +77,7 @@ impl RegisteredPart {
             return Ok(None);
         };
 
-        let codec = codec(registry, definition.format, is_key);
+        let codec = connect_codec(registry, definition.format, is_key);
         let mut schema = codec.schema(id)?;
 
         // One file of Protobuf has several messages, and a topic without a subject may have several
@@ -152,20 +152,6 @@ impl RegisteredPart {
             kind => kind,
         }
     }
-}
-
-fn codec(registry: &Arc<dyn Registry>, format: Format, is_key: bool) -> Codec {
-    let options = Options {
-        decimals: Decimals::Numeric,
-        ..Options::default()
-    };
-    let mut mapping = Mapping::default();
-    mapping.bytes_without_length = true;
-
-    Codec::new(Arc::clone(registry), format, is_key, options)
-        .with_unwrapped_primitives(format == Format::Protobuf)
-        .with_mapping(mapping)
-        .with_annotations()
 }
 
 /// Returns the last schema of each record type in the sample. A query reports what cannot be read.

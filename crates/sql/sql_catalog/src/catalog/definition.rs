@@ -10,13 +10,13 @@ use super::{
 };
 use incremental::ViewPlan;
 use json::StoredDefinition;
-use row_formats::source::undeclared::UndeclaredTopic;
+use row_formats::{source::undeclared::UndeclaredTopic, view_topic::formats::ViewFormats};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use sql_plan::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
     text::{ColumnRole, SourceKind},
 };
-use sql_topology::public::PublicLayout;
+use sql_topology::public::{PublicLayout, table_formats};
 use std::sync::Arc;
 use table::{TableId, TopicIdentity, Versions};
 
@@ -40,7 +40,7 @@ pub struct Definition {
     pub topic: String,
     pub topic_id: String,
     /// Those of its topic. A kind with a [`SinkOutput`] stores them too, but does not use them.
-    pub formats: Formats,
+    pub formats: ViewFormats,
     pub skips_errors: bool,
     pub skipped_records: Vec<String>,
     pub max_state_bytes: Option<i64>,
@@ -203,7 +203,7 @@ impl Definition {
             kind: SourceKind::Table,
             schema,
             topic: self.topic.clone(),
-            formats: self.formats.clone(),
+            formats: table_formats(self.formats),
             window: None,
             timestamp: None,
             read_only: true,

@@ -14,7 +14,7 @@ use crate::catalog::{
     source::{Envelope, RecordFormat, SecretEncoding, TimestampUnit},
 };
 use incremental::ClockRule;
-use sql_plan::catalogue::Format;
+use row_formats::view_topic::formats::ViewFormat;
 
 /// Each stage of an epoch costs a message from every worker to every other one.
 pub(crate) const MAX_WORKERS: i64 = 64;
@@ -26,11 +26,10 @@ const BOOLEAN: Choice<bool> = Choice::of(&[("false", false), ("true", true)]);
 
 const SKIPS_ERRORS: Choice<bool> = Choice::of(&[("fail", false), ("skip", true)]);
 
-/// The other formats cannot tell NULL from an empty value, or hold only one column.
-const VIEW_FORMATS: Choice<Format> = Choice::of(&[
-    ("json", Format::Json),
-    ("json_sr", Format::JsonSr),
-    ("avro", Format::Avro),
+const VIEW_FORMATS: Choice<ViewFormat> = Choice::of(&[
+    ("json", ViewFormat::Json),
+    ("json_sr", ViewFormat::JsonSr),
+    ("avro", ViewFormat::Avro),
 ])
 .with_alias("json_sr", "json_schema");
 
@@ -192,11 +191,11 @@ options! {
     /// The replication factor of a new topic. By default it is `ksql.internal.topic.replicas`.
     REPLICAS: Number = Number(1..=i16::MAX as i64), "replicas";
     /// The format of the result's keys and values.
-    VIEW_FORMAT: Choice<Format> = VIEW_FORMATS, "format", default "json";
+    VIEW_FORMAT: Choice<ViewFormat> = VIEW_FORMATS, "format", default "json";
     /// The format of the result's keys, if it differs from `format`.
-    VIEW_KEY_FORMAT: Choice<Format> = VIEW_FORMATS, "key_format";
+    VIEW_KEY_FORMAT: Choice<ViewFormat> = VIEW_FORMATS, "key_format";
     /// The format of the result's values, if it differs from `format`.
-    VIEW_VALUE_FORMAT: Choice<Format> = VIEW_FORMATS, "value_format";
+    VIEW_VALUE_FORMAT: Choice<ViewFormat> = VIEW_FORMATS, "value_format";
     /// Whether a failing row is an error or a warning. With `retention`, the default is `skip`.
     VIEW_ON_ERROR: Choice<bool> = SKIPS_ERRORS, "on_error", default "fail";
     /// The topic that gets the bad records.

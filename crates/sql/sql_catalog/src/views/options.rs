@@ -11,7 +11,7 @@ use crate::{
     },
 };
 use query::Result;
-use sql_plan::catalogue::{Format, FormatInfo, Formats};
+use row_formats::view_topic::formats::{ViewFormat, ViewFormats};
 use std::{collections::BTreeMap, time::Duration};
 
 pub const MAX_PARTITIONS: i64 = declared::MAX_WORKERS;
@@ -23,9 +23,9 @@ pub struct ViewOptions {
     /// The number of workers, and that of the partitions of a new topic.
     pub partitions: u32,
     pub replicas: Option<i16>,
-    format: Format,
-    key_format: Option<Format>,
-    value_format: Option<Format>,
+    format: ViewFormat,
+    key_format: Option<ViewFormat>,
+    value_format: Option<ViewFormat>,
     pub skips_errors: bool,
     pub skipped_records: Vec<String>,
     pub accepts_loss: bool,
@@ -167,12 +167,10 @@ impl ViewOptions {
         })
     }
 
-    pub fn formats(&self) -> Formats {
-        Formats {
-            key_format: FormatInfo::plain(self.key_format.unwrap_or(self.format)),
-            value_format: FormatInfo::plain(self.value_format.unwrap_or(self.format)),
-            key_features: Vec::new(),
-            value_features: Vec::new(),
+    pub fn formats(&self) -> ViewFormats {
+        ViewFormats {
+            key_format: self.key_format.unwrap_or(self.format),
+            value_format: self.value_format.unwrap_or(self.format),
         }
     }
 }

@@ -12,6 +12,7 @@ use query::{
     Error, Result, SqlState,
     definition::{CreateSink, Inspection, Name},
 };
+use row_formats::view_topic::layout::PublicLayout;
 use sql_catalog::{
     catalog::{
         objects::Privileges,
@@ -26,7 +27,6 @@ use sql_catalog::{
 };
 use sql_relations::{running::Relations, views::define::indirect_sources::running_warnings};
 use sql_runtime::rights::roles::role_of;
-use sql_topology::public::PublicLayout;
 
 type Rows = Vec<Vec<String>>;
 

@@ -20,8 +20,8 @@ use super::{
 };
 use crate::catalog::{history::History, sink::SinkOutput, source::DeclaredSource};
 use incremental::ViewPlan;
+use row_formats::view_topic::formats::ViewFormats;
 use serde::{Deserialize, Serialize};
-use sql_plan::catalogue::Formats;
 
 /// The order of the fields is that of the JSON.
 #[derive(Serialize, Deserialize)]
@@ -42,7 +42,7 @@ pub(super) struct StoredDefinition {
     topic_id: String,
     /// It is empty for a plan that emits.
     result_log_id: String,
-    formats: Formats,
+    formats: ViewFormats,
     is_frozen: bool,
     skips_errors: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

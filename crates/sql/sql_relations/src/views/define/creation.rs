@@ -23,6 +23,10 @@ use futures_util::future::LocalBoxFuture;
 use host::random_seed;
 
 use query::{Error, Result, SqlState};
+use row_formats::view_topic::{
+    codec::PublicCodec,
+    layout::{FieldKind, PublicLayout},
+};
 use sql_catalog::{
     catalog::{
         definition::{Definition, DefinitionKind, Extent, Membership, TrunkStart, ViewSource},
@@ -37,7 +41,6 @@ use sql_catalog::{
         sink_warnings,
     },
 };
-use sql_plan::{postgres::KsqlType, text::SqlType};
 use sql_runtime::{
     cluster::{
         brokers::{NOT_READY, extent, topic_id, until_known},
@@ -45,7 +48,6 @@ use sql_runtime::{
     },
     rights::read_only::check_topic,
 };
-use sql_topology::public::{PublicCodec, PublicLayout};
 use std::collections::BTreeSet;
 
 /// A reader of the result log that is less far behind sees every record of an epoch.
@@ -366,7 +368,7 @@ impl<'a> ViewCreator<'a> {
         }
 
         let register =
-            move || PublicCodec::new(&plan, &topic, &formats, registry.as_ref())?.register();
+            move || PublicCodec::new(&plan, &topic, formats, registry.as_ref())?.register();
 
         let registered = environment.with_registry(register).await;
         registered
@@ -478,7 +480,7 @@ fn rounding_warning(new: &NewView) -> Option<String> {
             .columns
             .iter()
             .map(|it| &source.table.columns[*it])
-            .map(|it| scale_of(&it.kind.to_sql(it.modifier)))
+            .map(|it| FieldKind::of(it.kind, it.modifier)?.scale())
     });
     let largest_scale = scales.max().flatten().unwrap_or(0);
 
@@ -486,7 +488,7 @@ fn rounding_warning(new: &NewView) -> Option<String> {
     let columns = Vec::from_iter(
         layout
             .rounded_fields()
-            .filter(|it| scale_of(&it.kind).is_none_or(|scale| scale < largest_scale))
+            .filter(|it| it.kind.scale().is_none_or(|scale| scale < largest_scale))
             .map(|it| format!("{} {}", it.name, it.kind)),
     );
     (!columns.is_empty()).then(|| {
@@ -496,13 +498,6 @@ fn rounding_warning(new: &NewView) -> Option<String> {
             columns.join(", ")
         )
     })
-}
-
-fn scale_of(kind: &SqlType) -> Option<u32> {
-    match kind {
-        SqlType::Decimal { scale, .. } => Some(*scale),
-        _ => None,
-    }
 }
 
 fn unusable(topic: &str, reason: &str) -> Error {

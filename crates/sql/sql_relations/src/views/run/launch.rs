@@ -14,7 +14,8 @@ use crate::views::{
 };
 use client::TopicPartition;
 use incremental::ChunkCache;
-use query::Result;
+use query::{Result, Value};
+use row_formats::view_topic::codec::PublicCodec;
 use sql_catalog::{
     catalog::{
         definition::{Definition, DefinitionKind, RecordSource, ViewSource, WantedView},
@@ -27,10 +28,11 @@ use sql_runtime::{
     context::erasure::Deadline,
     runtime::{applications::DEFAULT_SESSION_TIMEOUT, outage::RegistryWait},
 };
-use sql_topology::public::PublicCodec;
-use sql_views::{Destination, Gate, JobSource, LatestHorizon, OutputLimits, SourceFormat, ViewJob};
+use sql_views::{
+    Destination, Gate, JobSource, LatestHorizon, OutputLimits, SourceFormat, TopicEncoder, ViewJob,
+};
 use std::sync::Arc;
-use streams::{Application, Config, Settings};
+use streams::{Application, BoxError, Config, Settings};
 
 /// These replace what the server's file says for persistent queries, also behind a client's prefix.
 const FIXED_SETTINGS: [(&str, &str); 6] = [
@@ -211,10 +213,10 @@ fn job(
             context.environment.host.registry.as_ref(),
             wait,
         )?),
-        None => Destination::View(Box::new(
-            PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref())
-                .map_err(system_error)?,
-        )),
+        None => {
+            let codec = PublicCodec::new(&view.plan, &view.topic, view.formats, registry.as_ref());
+            Destination::View(Box::new(ViewEncoder(codec.map_err(system_error)?)))
+        }
     };
     let revision = match &view.kind {
         DefinitionKind::View { revision, .. } => revision.as_deref(),
@@ -333,4 +335,17 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
     }
     settings.share_threads(&context.applications().pool().map_err(system_error)?);
     Ok(settings)
+}
+
+/// Lets the workers write a view's topic.
+struct ViewEncoder(PublicCodec);
+
+impl TopicEncoder for ViewEncoder {
+    fn key(&self, key: &[Value]) -> std::result::Result<Vec<u8>, BoxError> {
+        Ok(self.0.key(key)?)
+    }
+
+    fn value(&self, row: &[Value], unfit: &mut i64) -> std::result::Result<Vec<u8>, BoxError> {
+        Ok(self.0.value(row, unfit)?)
+    }
 }

@@ -1,0 +1,159 @@
+//! Writes the keys and the values of a view's topic.
+use super::{
+    formats::{ViewFormat, ViewFormats},
+    layout::{Field, PublicLayout},
+};
+use crate::{connect_codec::connect_codec, target::Topic};
+use incremental::ViewPlan;
+use query::{Value, Zone};
+use schema::{
+    Codec,
+    data::{Schema, Value as Datum},
+    json::{Dialect, RowWriter, Writer},
+    registry::{Format, Registry},
+};
+use std::{convert::Infallible, sync::Arc};
+
+/// Consumers have classes of this name, which ksqlDB gives its records too.
+const AVRO_RECORD: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("The format {0} needs a schema registry.")]
+    NoRegistry(&'static str),
+    #[error("its key does not fit the type of its column")]
+    UnfitKey,
+    #[error(transparent)]
+    Schema(#[from] schema::Error),
+}
+
+pub struct PublicCodec {
+    layout: PublicLayout,
+    keys: StructWriter,
+    values: StructWriter,
+    /// UTC, so that a key does not depend on the session that has created the view.
+    zone: Zone,
+}
+
+impl PublicCodec {
+    /// Fails if a format needs the registry, and there is none.
+    pub fn new(
+        plan: &ViewPlan,
+        topic: &str,
+        formats: ViewFormats,
+        registry: Option<&Arc<dyn Registry>>,
+    ) -> Result<Self, Error> {
+        let layout = PublicLayout::of(plan);
+        let side = |is_key| Topic {
+            registry,
+            name: topic,
+            is_key,
+        };
+        Ok(Self {
+            keys: StructWriter::new(formats.key_format, &layout.key_fields(), side(true))?,
+            values: StructWriter::new(formats.value_format, &layout.value_fields(), side(false))?,
+            layout,
+            zone: Zone::utc(),
+        })
+    }
+
+    /// Registers the schemas, if the formats have any.
+    pub fn register(&self) -> Result<(), Error> {
+        self.keys.register()?;
+        self.values.register()
+    }
+
+    /// Returns the record's key for the columns of a row's key.
+    pub fn key(&self, key: &[Value]) -> Result<Vec<u8>, Error> {
+        let columns = self.layout.keys.iter().map(|it| it.read(key, &self.zone));
+        let values: Option<Vec<Datum>> = columns.collect();
+        self.keys.write(&values.ok_or(Error::UnfitKey)?)
+    }
+
+    /// Counts the columns in `unfit` that cannot hold their value, and writes them as NULL.
+    pub fn value(&self, row: &[Value], unfit: &mut i64) -> Result<Vec<u8>, Error> {
+        let mut values = Vec::with_capacity(self.layout.values.len());
+        for column in &self.layout.values {
+            let value = column.read(row, &self.zone);
+            *unfit += i64::from(value.is_none());
+            values.push(value.unwrap_or_default());
+        }
+        self.values.write(&values)
+    }
+}
+
+/// Writes some fields as one struct of Kafka Connect.
+enum StructWriter {
+    Json(RowWriter),
+    Registered {
+        codec: Box<Codec>,
+        topic: String,
+        schema: Arc<Schema>,
+    },
+}
+
+impl StructWriter {
+    fn new(format: ViewFormat, fields: &[Field], topic: Topic<'_>) -> Result<Self, Error> {
+        let (format, name) = match format {
+            ViewFormat::Json => {
+                let names = fields.iter().map(|it| it.name.as_str());
+                return Ok(Self::Json(RowWriter::new(names, &Dialect::SQL)));
+            }
+            ViewFormat::JsonSr => (Format::Json, "JSON_SR"),
+            ViewFormat::Avro => (Format::Avro, "AVRO"),
+        };
+        let registry = topic.registry.ok_or(Error::NoRegistry(name))?;
+
+        let mut structure = Schema::structure();
+        for field in fields {
+            structure = structure.field(&field.name, field.kind.schema());
+        }
+        let mut schema = structure.build().map_err(schema::Error::from)?;
+        if format == Format::Avro {
+            schema = schema.with_name(AVRO_RECORD);
+        }
+
+        Ok(Self::Registered {
+            codec: Box::new(connect_codec(registry, format, topic.is_key)),
+            topic: topic.name.to_owned(),
+            schema: Arc::new(schema),
+        })
+    }
+
+    fn register(&self) -> Result<(), Error> {
+        if let Self::Registered {
+            codec,
+            topic,
+            schema,
+        } = self
+        {
+            codec.register(topic, schema)?;
+        }
+        Ok(())
+    }
+
+    fn write(&self, values: &[Datum]) -> Result<Vec<u8>, Error> {
+        match self {
+            Self::Json(writer) => {
+                let text = writer.write(values, &mut |text, _, array| {
+                    let Ok(()) = write_json(&mut Writer::new(text, &Dialect::SQL), array);
+                    true
+                });
+                Ok(text.expect("every value has a form in JSON").into_bytes())
+            }
+            Self::Registered {
+                codec,
+                topic,
+                schema,
+            } => Ok(codec.encode_fields(topic, schema, values)?),
+        }
+    }
+}
+
+fn write_json(out: &mut Writer<'_, String>, value: &Datum) -> Result<(), Infallible> {
+    match value {
+        Datum::Array(items) => out.array(items, write_json)?,
+        scalar => out.scalar(scalar),
+    }
+    Ok(())
+}

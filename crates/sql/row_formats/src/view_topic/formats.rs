@@ -1,0 +1,19 @@
+//! What a command stores about the formats of a view's topic.
+use serde::{Deserialize, Serialize};
+
+/// The other formats cannot tell NULL from an empty value, or hold only one column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "format", rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum ViewFormat {
+    Json,
+    /// JSON whose schema is in the registry.
+    JsonSr,
+    Avro,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ViewFormats {
+    pub key_format: ViewFormat,
+    pub value_format: ViewFormat,
+}
