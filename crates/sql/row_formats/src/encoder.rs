@@ -130,6 +130,14 @@ impl RowEncoder {
         })
     }
 
+    /// Returns an encoder for values in the format `json`, which holds any columns.
+    pub(crate) fn json_values(columns: &[Column]) -> Self {
+        Self {
+            format: FormatEncoder::Json(JsonEncoder::new(columns, JsonStyle::Document)),
+            is_key: false,
+        }
+    }
+
     /// Returns an encoder for values in the format of [`table::RowCodec`].
     pub fn table_rows(columns: &[Column]) -> Self {
         Self {

@@ -9,6 +9,7 @@ mod examples;
 mod fields;
 mod fractions;
 mod objects;
+mod postgres_values;
 mod registered;
 mod resolution;
 mod sampled;
@@ -16,6 +17,7 @@ mod sampled;
 pub use envelopes::may_mean_payload;
 pub use examples::parse_exactly;
 pub use fractions::{CUT_FRACTION, FractionLog};
+pub use postgres_values::POSTGRES_VALUES;
 pub use registered::{Topic, for_shared_topic, format_of, schema_codec};
 pub use sampled::SAMPLED;
 pub use sql_plan::json;
@@ -46,6 +48,8 @@ pub struct Codec {
     payload: Option<SqlType>,
     /// Whether the columns of JSON were inferred from a sample.
     is_sampled: bool,
+    /// Whether some columns of JSON need the conversions of [`POSTGRES_VALUES`].
+    has_postgres_values: bool,
     trims_decimals: bool,
     /// For formats of the registry.
     registered: Option<Arc<RegistryCodec>>,
@@ -114,6 +118,10 @@ impl Codec {
         };
         let payload = Some(whole).filter(|whole| format == Format::Json && may_mean_payload(whole));
         let is_sampled = format == Format::Json && info.properties.contains_key(SAMPLED);
+        let has_postgres_values = info.properties.contains_key(POSTGRES_VALUES)
+            && columns
+                .iter()
+                .any(|it| postgres_values::needs_conversion(&it.kind));
         Ok(Self {
             format,
             columns,
@@ -121,6 +129,7 @@ impl Codec {
             delimiter,
             payload,
             is_sampled,
+            has_postgres_values,
             trims_decimals: false,
             registered,
             objects: None,
@@ -205,6 +214,7 @@ impl Codec {
             delimiter: ',',
             payload: None,
             is_sampled: false,
+            has_postgres_values: false,
             trims_decimals: false,
             registered: None,
             objects: None,
@@ -320,7 +330,7 @@ impl Codec {
         if let (Some(fields), Some(registered)) = (&self.fields, &self.registered) {
             return fields.read(registered, bytes, &self.columns, row);
         }
-        let Some(objects) = &self.objects else {
+        let Some(objects) = self.objects.as_ref().filter(|_| !self.has_postgres_values) else {
             return false;
         };
         if self.payload.is_some() && Envelope::may_be(bytes) {
@@ -394,6 +404,9 @@ impl Codec {
         }
         match &json {
             Json::Null => Ok(None),
+            Json::Object(fields) if self.has_postgres_values => {
+                read_fields(fields, &self.columns, postgres_values::nearest).map(Some)
+            }
             Json::Object(fields) => fields_from_json(fields, &self.columns).map(Some),
             other => Err(format!("{other} is not an object").into()),
         }
@@ -483,6 +496,14 @@ fn fields_from_json(
     fields: &[(Cow<'_, str>, Json<'_>)],
     columns: &[Field],
 ) -> Result<Vec<Value>, RowError> {
+    read_fields(fields, columns, from_json)
+}
+
+fn read_fields(
+    fields: &[(Cow<'_, str>, Json<'_>)],
+    columns: &[Field],
+    read: fn(&Json<'_>, &SqlType) -> Result<Value, RowError>,
+) -> Result<Vec<Value>, RowError> {
     let column = |column: &Field| {
         let exact = fields.iter().rev().find(|(name, _)| *name == column.name);
         let found = exact.or_else(|| {
@@ -492,7 +513,7 @@ fn fields_from_json(
                 .find(|(name, _)| name.eq_ignore_ascii_case(&column.name))
         });
         found.map_or(Ok(Value::Null), |(_, json)| {
-            from_json(json, &column.kind)
+            read(json, &column.kind)
                 .map_err(|error| RowError::from(format!("{}: {error}", column.name)))
         })
     };

@@ -1,6 +1,7 @@
 //! The topic of a materialized view, as a table of ksqlDB's dialect reads it.
 use crate::{
     catalogue::{Format, FormatInfo, Formats},
+    format::POSTGRES_VALUES,
     text::{Field, SqlType},
 };
 use incremental::ViewPlan;
@@ -39,9 +40,15 @@ pub fn table_formats(formats: ViewFormats) -> Formats {
             ViewFormat::Avro => Format::Avro,
         })
     };
+    let mut value_format = info(formats.value_format);
+    if formats.has_exact_values {
+        let properties = &mut value_format.properties;
+        properties.insert(POSTGRES_VALUES.to_owned(), "true".to_owned());
+    }
+
     Formats {
         key_format: info(formats.key_format),
-        value_format: info(formats.value_format),
+        value_format,
         key_features: Vec::new(),
         value_features: Vec::new(),
     }

@@ -1,9 +1,16 @@
 //! Writes the keys and the values of a view's topic.
+//!
+//! Keys always have the types of Kafka Connect. They lose nothing, and the tables of ksqlDB's dialect
+//! are joined by their bytes.
 use super::{
     formats::{ViewFormat, ViewFormats},
     layout::{Field, PublicLayout},
 };
-use crate::{connect_codec::connect_codec, target::Topic};
+use crate::{
+    connect_codec::connect_codec,
+    encoder::{EncodeError, RowEncoder},
+    target::Topic,
+};
 use incremental::ViewPlan;
 use query::{Value, Zone};
 use schema::{
@@ -25,14 +32,21 @@ pub enum Error {
     UnfitKey,
     #[error(transparent)]
     Schema(#[from] schema::Error),
+    #[error(transparent)]
+    Row(#[from] EncodeError),
 }
 
 pub struct PublicCodec {
     layout: PublicLayout,
     keys: StructWriter,
-    values: StructWriter,
+    values: ValueWriter,
     /// UTC, so that a key does not depend on the session that has created the view.
     zone: Zone,
+}
+
+enum ValueWriter {
+    Exact(RowEncoder),
+    Rounding(StructWriter),
 }
 
 impl PublicCodec {
@@ -49,9 +63,21 @@ impl PublicCodec {
             name: topic,
             is_key,
         };
+
+        let values = if formats.has_exact_values {
+            let columns = Vec::from_iter(layout.values.iter().map(|it| it.from.clone()));
+            ValueWriter::Exact(RowEncoder::json_values(&columns))
+        } else {
+            let fields = layout.value_fields();
+            ValueWriter::Rounding(StructWriter::new(
+                formats.value_format,
+                &fields,
+                side(false),
+            )?)
+        };
         Ok(Self {
             keys: StructWriter::new(formats.key_format, &layout.key_fields(), side(true))?,
-            values: StructWriter::new(formats.value_format, &layout.value_fields(), side(false))?,
+            values,
             layout,
             zone: Zone::utc(),
         })
@@ -60,7 +86,10 @@ impl PublicCodec {
     /// Registers the schemas, if the formats have any.
     pub fn register(&self) -> Result<(), Error> {
         self.keys.register()?;
-        self.values.register()
+        match &self.values {
+            ValueWriter::Exact(_) => Ok(()),
+            ValueWriter::Rounding(writer) => writer.register(),
+        }
     }
 
     /// Returns the record's key for the columns of a row's key.
@@ -72,13 +101,25 @@ impl PublicCodec {
 
     /// Counts the columns in `unfit` that cannot hold their value, and writes them as NULL.
     pub fn value(&self, row: &[Value], unfit: &mut i64) -> Result<Vec<u8>, Error> {
+        let writer = match &self.values {
+            ValueWriter::Exact(encoder) => {
+                let mut bytes = Vec::new();
+                encoder.encode(
+                    self.layout.values.iter().map(|it| it.value(row)),
+                    &mut bytes,
+                )?;
+                return Ok(bytes);
+            }
+            ValueWriter::Rounding(writer) => writer,
+        };
+
         let mut values = Vec::with_capacity(self.layout.values.len());
         for column in &self.layout.values {
             let value = column.read(row, &self.zone);
             *unfit += i64::from(value.is_none());
             values.push(value.unwrap_or_default());
         }
-        self.values.write(&values)
+        writer.write(&values)
     }
 }
 

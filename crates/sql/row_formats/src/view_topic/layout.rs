@@ -2,6 +2,7 @@
 //!
 //! Different rows must get different keys. So a key is always a struct, which can hold NULL, and a
 //! key column is text if its type would lose something.
+use super::formats::ViewFormats;
 use incremental::ViewPlan;
 use query::{Column, Type, Value, Zone};
 use schema::data::{Decimal, Rounding, Schema, Value as Datum};
@@ -121,7 +122,7 @@ pub struct PublicLayout {
 #[derive(Clone, Debug)]
 pub(super) struct PublicColumn {
     pub field: Field,
-    from: Column,
+    pub from: Column,
     /// Its place in the key or in the row. The filler has none.
     index: Option<usize>,
 }
@@ -163,9 +164,10 @@ impl PublicLayout {
         self.values.iter().map(|it| it.field.clone()).collect()
     }
 
-    /// Returns the columns of the value that can lose digits or microseconds.
-    pub fn rounded_fields(&self) -> impl Iterator<Item = &Field> {
-        let rounded = self.values.iter().filter(|it| !is_exact(&it.from));
+    /// Returns the columns of the value that can lose digits or microseconds in these formats.
+    pub fn rounded_fields(&self, formats: ViewFormats) -> impl Iterator<Item = &Field> {
+        let values = self.values.iter();
+        let rounded = values.filter(move |it| !formats.has_exact_values && !is_exact(&it.from));
         rounded.map(|it| &it.field)
     }
 }
@@ -179,6 +181,12 @@ impl PublicColumn {
             from: column.clone(),
             index,
         }
+    }
+
+    /// Returns its value as it is.
+    pub(super) fn value<'a>(&self, row: &'a [Value]) -> &'a Value {
+        static ROW_EXISTS: Value = Value::Bool(true);
+        self.index.map_or(&ROW_EXISTS, |index| &row[index])
     }
 
     /// Returns `None` if the column cannot hold its value.

@@ -26,6 +26,9 @@ pub struct ViewOptions {
     format: ViewFormat,
     key_format: Option<ViewFormat>,
     value_format: Option<ViewFormat>,
+    /// Whether values in JSON keep all digits. No statement chooses this: a topic that has records
+    /// of an earlier release goes on in their form.
+    pub allows_exact_values: bool,
     pub skips_errors: bool,
     pub skipped_records: Vec<String>,
     pub accepts_loss: bool,
@@ -57,6 +60,7 @@ impl Default for ViewOptions {
             format: declared::VIEW_FORMAT.default_value(),
             key_format: None,
             value_format: None,
+            allows_exact_values: false,
             skips_errors: declared::VIEW_ON_ERROR.default_value(),
             skipped_records: Vec::new(),
             accepts_loss: declared::ACCEPT_LOSS.default_value(),
@@ -168,9 +172,11 @@ impl ViewOptions {
     }
 
     pub fn formats(&self) -> ViewFormats {
+        let value_format = self.value_format.unwrap_or(self.format);
         ViewFormats {
             key_format: self.key_format.unwrap_or(self.format),
-            value_format: self.value_format.unwrap_or(self.format),
+            value_format,
+            has_exact_values: self.allows_exact_values && value_format == ViewFormat::Json,
         }
     }
 }

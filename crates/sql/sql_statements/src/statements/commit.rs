@@ -9,6 +9,7 @@ use super::{
 };
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
+use row_formats::view_topic::formats::ViewFormat;
 use sql_catalog::{
     catalog::{
         definition::{Definition, DefinitionKind},
@@ -198,6 +199,22 @@ pub(crate) fn next_to_define(objects: &Objects) -> Option<Relation> {
         .map(|it| Relation::clone(it))
 }
 
+/// Whether a view's topic may get the JSON of a sink. Its consumers keep the form that they know,
+/// and a new view has the earlier one for as long as a rollback is possible.
+fn allows_exact_values(scope: &Scope<'_>, running: Option<&Definition>) -> Result<bool> {
+    let formats = running.map(|it| it.formats);
+    if let Some(formats) = formats.filter(|it| it.value_format == ViewFormat::Json) {
+        return Ok(formats.has_exact_values);
+    }
+
+    let client = scope.client;
+    let check = client
+        .service
+        .commands
+        .check_new_format("a view with exact values");
+    Ok(client.control.wait(Box::pin(check))?.is_ok())
+}
+
 /// `make` returns the definition with its warnings. For a plan, it creates no topic.
 pub(crate) fn define(
     scope: &Scope<'_>,
@@ -205,7 +222,7 @@ pub(crate) fn define(
     mut view: Relation,
     make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
 ) -> Result<Relation> {
-    let options = ViewOptions::of(&view)?;
+    let mut options = ViewOptions::of(&view)?;
     let replaced = committed.relations.get(&view.id);
     let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
         (Some(old), Some(new)) if old != new => {
@@ -231,6 +248,7 @@ pub(crate) fn define(
         .or(committed.by_topic(&topic))
         .or(committed.dropped.get(&topic).map(|(view, _)| view));
     let running = stored.and_then(|it| it.definition());
+    options.allows_exact_values = options.sink.is_none() && allows_exact_values(scope, running)?;
     let compiled = scope.compile_after(&view, &options, running)?;
 
     if let Some(old) = replaced.and_then(|it| it.definition()) {

@@ -312,7 +312,7 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
             properties.push(("envelope", envelope.to_owned()));
             properties.push(("workers", definition.plan.partitions().to_string()));
         } else {
-            for field in PublicLayout::of(&definition.plan).rounded_fields() {
+            for field in PublicLayout::of(&definition.plan).rounded_fields(definition.formats) {
                 properties.push((
                     "rounded in the topic",
                     format!("{} {}", field.name, field.kind),

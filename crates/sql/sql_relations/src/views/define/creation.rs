@@ -487,7 +487,7 @@ fn rounding_warning(new: &NewView) -> Option<String> {
     let layout = PublicLayout::of(&new.plan);
     let columns = Vec::from_iter(
         layout
-            .rounded_fields()
+            .rounded_fields(new.options.formats())
             .filter(|it| it.kind.scale().is_none_or(|scale| scale < largest_scale))
             .map(|it| format!("{} {}", it.name, it.kind)),
     );
