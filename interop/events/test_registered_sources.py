@@ -140,7 +140,7 @@ def test_protobuf_has_oneofs_numbers_and_both_spellings(dev, registry):
         expected.append((key, it.sender, it.fee, it.ship_to.zip_code, it.card or None))
 
     shared = "sender, fee, ship_to ->> 'zip_code' AS zip"
-    check_readers(dev, "in_protobuf", f"{shared}, card", expected, f"{shared}, how_0 ->> 'card'")
+    check_readers(dev, "in_protobuf", f"{shared}, card", expected)
     nested = "SELECT ship_to, ship_to ->> 'zipCode', iban FROM in_protobuf WHERE id = 1"
     assert dev.query(nested) == [({"zipCode": "02"}, "02", "CH93")]
 

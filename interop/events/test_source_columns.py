@@ -43,11 +43,17 @@ def test_json_gives_columns_that_hold_later_values(dev):
     click = {"userId": "ada", "ms": 10, "ok": True, "seen": "2026-01-31T10:00:00Z", "tags": [1]}
     send(dev, "clicks", click, click, "a stray line")
     response = prompt(dev, "-e", "CREATE SOURCE clicks FROM KAFKA (topic = 'clicks')")
-    assert '("userId" text, ms numeric, ok boolean, seen text, tags jsonb)' in response
-    assert "(*, seen timestamptz)" in response
+    assert (
+        '("userId" text, ms numeric, ok boolean, seen timestamp with time zone, tags jsonb)'
+        in response
+    )
 
-    send(dev, "clicks", {"ms": 10.5, "seen": "yesterday"})
+    send(dev, "clicks", {"ms": 10.5, "seen": "2026-02-01"})
     check_query_and_view(dev, "total", "SELECT sum(ms) FROM clicks", [(30.5,)])
+
+    send(dev, "clicks", {"seen": "long ago"})
+    dev.query("CREATE SOURCE worded (*, seen text) FROM KAFKA (topic = 'clicks')")
+    assert dev.query("SELECT max(seen) FROM worded") == [("long ago",)]
 
     dev.query("""CREATE SOURCE timed (*, userid text, seen timestamptz, extra int,
         WATERMARK FOR seen AS seen - INTERVAL '1 second') FROM KAFKA (topic = 'clicks')""")

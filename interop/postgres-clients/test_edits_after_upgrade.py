@@ -8,6 +8,7 @@ import os
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 
+import psycopg
 import pytest
 from psycopg.rows import dict_row
 from subscriber import with_warnings
@@ -100,6 +101,51 @@ def test_the_last_release_runs_the_edited_views(
         assert [row[:2] for row in read(server, "erased")[0]] == [(1, total - 100)]
         assert not any("COMMAND_" in it for it in queries(server))
         until(lambda: any("COPIED" in str(it) and "RUNNING" in it for it in queries(server)))
+    server.stop()
+
+
+def test_views_of_undeclared_topics_keep_their_types_and_their_state(
+    cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
+) -> None:
+    server = start_sql_server(cluster.addresses["kafka"], service="undeclared", binary=OLD)
+    statements = [
+        "CREATE OR REPLACE VIEW public.halves AS SELECT DISTINCT amount / 2 AS half FROM gifts",
+        "CREATE OR REPLACE MATERIALIZED VIEW bare AS SELECT sum(amount / 2) AS n FROM gifts",
+        "CREATE OR REPLACE MATERIALIZED VIEW named AS SELECT sum(amount) AS n FROM topics.gifts",
+    ]
+    cluster.command("topic", "create", "gifts")
+    cluster.sell("gifts", 1, 5)
+    for statement in statements:
+        server.query(statement)
+    cluster.command("topic", "empty", "gifts", "--yes")
+
+    # Integers are still divided as integers, and a rebuild would lose the first record.
+    for binary, halves, total in [(MAINSTEM, 3, 8), (OLD, 4, 11)]:
+        restart(server, binary)
+        cluster.sell("gifts", 1, 3)
+        for statement in statements:
+            server.query(statement)
+        assert server.query("TABLE halves") == [(1,)]
+        assert read(server, "bare")[0] == [(halves,)]
+        assert read(server, "named")[0] == [(total,)]
+
+    restart(server, MAINSTEM)
+    with pytest.raises(psycopg.Error, match="is not confirmed"):
+        server.query("CREATE MATERIALIZED VIEW later AS SELECT count(*) FROM gifts")
+    server.stop()
+
+
+def test_a_views_topic_keeps_its_form_before_the_confirmation(
+    cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
+) -> None:
+    server = start_sql_server(cluster.addresses["kafka"], service="rounded")
+    cluster.command("topic", "create", "thirds")
+    server.query("CREATE SOURCE thirds (shop int, amount numeric) FROM KAFKA")
+    cluster.sell("thirds", 1, 1)
+    server.query("CREATE MATERIALIZED VIEW third AS SELECT sum(amount) / 3 AS n FROM thirds")
+
+    published = cluster.command("consume", "third", "-o", "beginning", "-e")
+    assert published.splitlines()[-1] == '{"n":0.3333333333333333}'
     server.stop()
 
 

@@ -24,7 +24,8 @@ ORDERS = [
     [4, 100, "tea", None, None, None],
     [5, None, None, False, "2026-06-01T00:00:00Z", "2026-06-01"],
 ]
-RELATIONS = ["stored", "declared", "topics.orders"]
+# A table, a source with and without a list of columns, and the topic under both of its names.
+RELATIONS = ["stored", "declared", "inferred", "orders", "topics.orders"]
 
 # Most of them mean something else in ksqlDB's dialect, or have a type that it lacks.
 EXPRESSIONS = [
@@ -99,6 +100,7 @@ def expected(dev: Dev, postgres: Server) -> list[Answer]:
     names = [column.split()[0] for column in COLUMNS.split(", ")]
     dev.produce("orders", (json.dumps(dict(zip(names, row, strict=True))) for row in ORDERS))
     dev.query(f"CREATE SOURCE declared ({COLUMNS}) FROM KAFKA (topic = 'orders')")
+    dev.query("CREATE SOURCE inferred FROM KAFKA (topic = 'orders')")
 
     for server in [dev, postgres]:
         server.query(f"CREATE TABLE stored ({COLUMNS})")

@@ -186,7 +186,7 @@ class Results(Case):
 
         for statement, step in [
             ("SELECT * FROM misspelled", 'relation "misspelled" does not exist'),
-            ("SELECT * FROM unused", "CREATE SOURCE, or ksqlDB's CREATE STREAM.$"),
+            ("SELECT * FROM unused", "neither records nor a schema yet.*CREATE SOURCE"),
             ("CREATE SINK s FROM clinic INTO JDBC (url = 'sqlite:s.db')", "FROM SCHEMA clinic"),
         ]:
             self.check(prompt(statement), [], step)
@@ -224,30 +224,59 @@ class Results(Case):
         topic("pay", [{"who": "a", "amount": 19.99}])
         until(lambda: dev().query("SELECT total FROM owed") == [(Decimal("29.99"),)])
 
-    def test_a_bare_name_keeps_its_types_and_warns(self) -> None:
+    def test_a_bare_name_has_the_types_of_the_schema_topics(self) -> None:
         topic("mixed", [{"v": 9, "seenAt": "2026-01-01T08:00:00Z"}, {"v": 100}, {"v": "20"}])
-        for ask in [port, prompt]:
-            self.check(ask("SELECT max(v) FROM mixed"), [("9",)], "several types")
-        self.fails("42883", "jsonb", port, "SELECT max(v) FROM topics.mixed")
         late = "SELECT count(*) FROM {} WHERE {} > '2026-01-01 12:00'"
-        self.check(port(late.format("mixed", "seenat")), [(1,)], "has times")
-        for name in ['"seenAt"', "seenAt"]:
-            self.check(port(late.format("topics.mixed", name)), [(0,)])
-        labelled = 'SELECT seenat AS "seenAt" FROM mixed GROUP BY "seenAt"'
-        self.check(port(labelled), [("2026-01-01T08:00:00Z",), (None,)], "has times")
+        for table in ["mixed", "topics.mixed"]:
+            self.fails("42883", "jsonb", port, f"SELECT max(v) FROM {table}")
+            for name in ['"seenAt"', "seenAt"]:
+                self.check(port(late.format(table, name)), [(0,)])
+
+        with dev().connect() as connection:
+            columns = connection.execute("SELECT * FROM mixed").description
+        self.assertEqual([it.name for it in columns], ["v", "seenAt"])
+
+    def test_a_value_that_does_not_fit_an_inferred_type_is_never_dropped_silently(self) -> None:
+        topic("drift", [{"v": "high"} if n == 1050 else {"v": 1} for n in range(2100)])
+        total = "SELECT sum(v) FROM {}".format
+        self.fails("22000", 'offset 1050 of drift-0: column "v"', port, total("drift"))
+        skipping = "SET ksql.fail.on.deserialization.error = false"
+        self.check(port(skipping, total("drift")), [(2099,)], "skipped 1 record")
+        self.check(port(total("topics.drift")), [(2099,)], "v is no numeric.*offset 1050")
+
+        dev().query(f"CREATE MATERIALIZED VIEW lenient AS {total('topics.drift')}")
+        self.assertEqual(port("TABLE lenient")[0], [(2099,)])
+
+    def test_a_views_topic_has_the_values_of_the_view(self) -> None:
+        large = "25000000000000000000000"
+        small = "0.000000000000000001"
+        port(
+            "CREATE TABLE readings (id int PRIMARY KEY, large numeric, small numeric, at timestamptz)",
+            f"INSERT INTO readings VALUES (1, {large}, {small}, '2026-01-31 10:00:00.999999Z')",
+            "TABLE readings",
+        )
+        dev().query("CREATE MATERIALIZED VIEW exact AS TABLE readings")
+        self.assertEqual(
+            dev().command("consume", "exact", "-o", "beginning", "-e", "-K", "|").strip(),
+            f'{{"id":1}}|{{"large":{large},"small":{small},"at":"2026-01-31T10:00:00.999999+00:00"}}',
+        )
+
+        # ksqlDB's dialect has narrower types, and must still find the row.
+        rounded = "SELECT id, large IS NULL, small = 0, UNIX_TIMESTAMP(`AT`) % 1000 FROM exact"
+        self.assertEqual(prompt(rounded, "--dialect=ksql")[0], [(1, True, True, 999)])
 
     def test_another_spelling_hides_no_value(self) -> None:
         topic("twins", [{"userId": 1}, {"userID": 2}])
         self.fails("42703", "userid", port, "SELECT sum(userid) FROM topics.twins")
 
         topic("respelled", [{"V": 1.25} if n == 1050 else {"v": 1.5} for n in range(2100)])
-        self.fails("22000", "offset 1050", port, "SELECT min(v) FROM respelled")
+        self.check(port("SELECT min(v) FROM respelled"), [(1.25,)], "sample")
 
     def test_one_odd_record_costs_only_itself(self) -> None:
         topic("spoiled", [{"v": 1}] * 100 + ["oops"])
         for name in ["spoiled", "topics.spoiled"]:
             self.check(prompt(f"SELECT sum(v) FROM {name}"), [(100,)], "offset 100 .*oops")
-        self.check(prompt("SELECT count(rowval) FROM spoiled"), [(101,)], "topics.spoiled")
+        self.check(prompt("SELECT count(rowvalue) FROM topics.spoiled"), [(101,)])
 
         topic("prices", [{"v": 1.25, "err": 7} if n == 1050 else {"v": 1.5} for n in range(2100)])
         self.check(port("SELECT min(v) FROM prices"), [(1.25,)], "sample")
@@ -287,8 +316,7 @@ class Results(Case):
         self.check(
             port("SELECT id, x FROM topics.proto WHERE NOT gone"), [(2**64 - 1, None), (2, None)]
         )
-        self.check(port("SELECT min(id) FROM proto"), [(-1,)], "negative")
-        self.check(port("SELECT count(gone) FROM proto"), [(1,)], "default")
+        self.check(port("SELECT min(id), count(gone) FROM proto"), [(2, 2)])
 
         with_schema(
             "open",

@@ -214,16 +214,15 @@ class Streams(Case):
     def test_plain_topics_and_unreadable_records(self) -> None:
         self.dev.command("topic", "create", "page-views", "--partitions", 1)
         self.dev.produce("page-views", ['{"n":1,"s":"a\\u0000","o":{"camelCase":[2,"\\u0000"]}}'])
-        self.assertEqual(
-            self.rows('SELECT n, s, o FROM "page-views"'),
-            [(1, "a\ufffd", {"camelCase": [2, "\ufffd"]})],
-        )
+        self.assertEqual(self.rows('SELECT n FROM "page-views"'), [(1,)])
+        self.fails("22000", "zero byte", self.execute, 'SELECT s FROM "page-views"')
         self.dev.produce(
             "page-views",
             ['{"n":1}'] * 1500 + ['{"n":1.5}', "{", "["] + ['{"n":1,"late":true}'] * 1500,
         )
-        self.fails("22000", "offset 1501", self.execute, 'SELECT count(n) FROM "page-views"')
-        self.fails("22000", "offset 1502", self.execute, 'SELECT count(late) FROM "page-views"')
+        total = self.rows('SELECT sum(n), count(late) FROM "page-views"')
+        self.assertEqual(total, [(3002.5, 1500)])
+        self.assertRegex(self.notices[-1], "skipped 2 records.*offset 1502")
         self.execute(
             "CREATE STREAM visits (n DOUBLE) WITH (KAFKA_TOPIC='page-views', VALUE_FORMAT='JSON')"
         )

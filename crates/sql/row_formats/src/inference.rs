@@ -4,6 +4,8 @@
 pub mod columns;
 mod plain;
 mod registered;
+#[cfg(test)]
+mod tests;
 
 use crate::source::{RecordFormat, reader_schema::ReaderSchema};
 use plain::JsonSurvey;

@@ -1,0 +1,108 @@
+use super::{columns::Naming, *};
+use crate::decoding::decoder::{
+    RegistryOutage,
+    undeclared::{TopicRecord, UndeclaredDecoder},
+};
+use bytes::Bytes;
+use query::{Value, Zone};
+
+struct NoOutage;
+
+impl RegistryOutage for NoOutage {
+    fn failure(&self) -> Option<String> {
+        None
+    }
+}
+
+const ORDER: &str = r#"{"orderId":7,"price":1.50,"at":"2026-01-31T10:00:00.000001Z"}"#;
+
+fn record(value: Option<&'static str>) -> InputRecord {
+    InputRecord {
+        value: value.map(|it| Bytes::from_static(it.as_bytes())),
+        ..InputRecord::default()
+    }
+}
+
+fn shape_of(sampled: &'static str) -> TopicShape {
+    TopicShape::infer("t", vec![record(Some(sampled))], None).unwrap()
+}
+
+/// Returns what `*` shows of a topic with this sample.
+fn star(sampled: &'static str, naming: Naming) -> String {
+    let (columns, _) = shape_of(sampled).table("t", naming);
+    let shown = columns.iter().filter(|it| !it.is_hidden);
+    Vec::from_iter(shown.map(|it| format!("{} {}", it.name, it.kind.name()))).join(", ")
+}
+
+/// Returns what becomes of the fields of a value, in a topic whose sample is [`ORDER`].
+fn decoded(value: Option<&'static str>, naming: Naming) -> String {
+    let (columns, topic) = shape_of(ORDER).table("t", naming);
+    let wanted = [0, 1, 2];
+    let decoder = UndeclaredDecoder::new(&topic, (&columns, &wanted), None, Arc::new(NoOutage));
+
+    let mut row = vec![Value::Null; columns.len()];
+    let misfits = match decoder
+        .unwrap()
+        .decode(0, &record(value), &mut row)
+        .unwrap()
+    {
+        TopicRecord::Row(misfits) => misfits,
+        TopicRecord::NoRow => return "no row".to_owned(),
+        TopicRecord::Unreadable(_) => return "unreadable".to_owned(),
+        TopicRecord::Unfit(_) => return "unfit".to_owned(),
+    };
+
+    let text = |index: usize| match &row[index] {
+        Value::Null => "NULL".to_owned(),
+        value => value.to_text(columns[index].kind, &Zone::utc()),
+    };
+    format!(
+        "{}{}",
+        wanted.map(text).join("|"),
+        "!".repeat(misfits.len())
+    )
+}
+
+#[test]
+fn a_bare_name_shows_the_fields() {
+    for (sampled, naming, expected) in [
+        (
+            ORDER,
+            Naming::Bare,
+            "orderId numeric, price numeric, at timestamptz",
+        ),
+        (
+            ORDER,
+            Naming::FormerBare,
+            "orderid int8, price numeric, at text",
+        ),
+        ("a line", Naming::Bare, "body text"),
+        ("a line", Naming::FormerBare, "rowval text"),
+        ("\0\x07", Naming::Bare, "rowvalue jsonb"),
+    ] {
+        assert_eq!(star(sampled, naming), expected);
+    }
+}
+
+#[test]
+fn the_names_of_a_topic_differ_only_in_what_does_not_fit() {
+    let order = "7|1.50|2026-01-31 10:00:00.000001+00";
+    for (value, bare, qualified) in [
+        (Some(ORDER), order, order),
+        (
+            Some(r#"{"ORDERID":8,"new":1}"#),
+            "8|NULL|NULL",
+            "8|NULL|NULL",
+        ),
+        (
+            Some(r#"{"orderId":8,"price":"high"}"#),
+            "unfit",
+            "8|NULL|NULL!",
+        ),
+        (Some("oops"), "unreadable", "NULL|NULL|NULL!"),
+        (None, "no row", "NULL|NULL|NULL"),
+    ] {
+        assert_eq!(decoded(value, Naming::Bare), bare, "{value:?}");
+        assert_eq!(decoded(value, Naming::Qualified), qualified, "{value:?}");
+    }
+}
