@@ -4,7 +4,8 @@
 //! [`server`] puts a cluster around the catalog that the commands so far have built, and [`rest`]
 //! speaks HTTP.
 //!
-//! This crate builds the parts and has the ports. The parts are in five internal crates:
+//! This crate builds the parts and has the ports. It is the only one that knows both dialects, and
+//! chooses that of each statement. The parts are in five internal crates:
 //! `sql_catalog`, `sql_runtime`, `sql_relations`, `sql_statements` and `ksql`. Each concern is a type
 //! whose fields are the parts that it needs; `server::components` connects them. A method that acts
 //! for a caller takes an `Access`.
@@ -13,6 +14,9 @@
 //!
 //! | layer | what it has |
 //! |---|---|
+//! | `routing`, `export`, `deployment` (each one module) | What has statements of both dialects: the router, and the catalog as a file. |
+//! | `guest` | Lets each dialect read the relations of the other. |
+//! | `http_query` | Gives an ad-hoc query the form of a pull query. |
 //! | `server`, `ports` | Builds the parts, and hands them the requests of REST and of PostgreSQL's protocol. |
 //!
 //! Invariants:
@@ -27,7 +31,12 @@
 
 #![warn(missing_docs)]
 
+mod deployment;
+mod export;
+mod guest;
+mod http_query;
 mod ports;
+mod routing;
 pub mod server;
 
 pub use ports::{http, rest};

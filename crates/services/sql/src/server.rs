@@ -19,6 +19,12 @@ mod rollout;
 mod script_tests;
 mod startup;
 
+pub use crate::routing::{Endpoint, endpoint_of, is_write};
+pub use ksql::request::{
+    failure::ExecutionError,
+    reply::{Item, Rows, StatementResponse},
+    statement::is_adhoc_query,
+};
 pub use ksql::{
     persistent::{
         applications::{Applications, Queries, QueryChange},
@@ -37,22 +43,23 @@ pub use sql_runtime::{
     },
     context::environment::open_security,
     request::{
-        failure::{ExecutionError, Failure, FailureKind},
-        reply::{Item, Rows, StatementResponse, Warnings},
-        statement::is_adhoc_query,
+        failure::{Failure, FailureKind},
+        reply::Warnings,
     },
 };
-pub use sql_statements::statements::routing::{Endpoint, endpoint_of, is_write};
 pub use sql_topology::topology::Host;
 
 use components::Components;
 use config::policy::Notice;
-use ksql::{entities::render, reading::transient::SelectOptions};
+use ksql::{entities::render, reading::transient::SelectOptions, rights::checks::source_names};
 use serde_json::Value;
 use sql_catalog::engine::Session;
 use sql_plan::text::SourceNames;
 use sql_runtime::{
-    context::{environment::Environment, session_review::log_notice},
+    context::{
+        environment::{self, Environment},
+        session_review::log_notice,
+    },
     request::dialect::Dialect,
     rights::access::Access,
 };
@@ -120,14 +127,19 @@ impl Server {
             Err(refusals) => return Err(Failure::bad_request(refusals.to_string())),
         }
 
-        let environment = Environment::new(parts.cluster, parts.host, parts.settings);
+        let clock = Arc::clone(&parts.host);
+        let host = environment::Host {
+            now: Box::new(move || (clock.now)()),
+            registry: parts.host.registry.clone(),
+        };
+        let environment = Environment::new(parts.cluster, host, parts.settings);
         if let Err(error) = environment.secret_keys.active() {
             return Err(Failure::bad_request(error.to_string()));
         }
 
         let components = match statements {
-            Some(script) => start_headless(environment, parts.queries, script).await?,
-            None => start_interactive(environment, parts.queries).await?,
+            Some(script) => start_headless(environment, parts.host, parts.queries, script).await?,
+            None => start_interactive(environment, parts.host, parts.queries).await?,
         };
 
         Ok(Self {
@@ -257,7 +269,7 @@ impl Server {
 
     /// Returns the streams and tables with their columns, for completion.
     pub fn names(&self) -> Vec<SourceNames> {
-        self.components.engine.names()
+        source_names(&self.components.engine.current())
     }
 
     /// Returns the response of `/status`: the results of the latest commands.

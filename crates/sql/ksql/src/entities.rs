@@ -1,15 +1,18 @@
 //! Renders typed responses and failures as ksqlDB's JSON entities.
-use serde_json::{Map, Value, json};
-use sql_catalog::engine::{
-    ConnectorPlugin, ConnectorSummary, PartitionOffsets, PropertyValue, QueryDescription,
-    QueryOffsets, QueryState, QuerySummary, Response, SourceDescription, Statistic, TopicInfo,
+use crate::{
+    request::reply::StatementResponse,
+    state::{
+        ConnectorPlugin, ConnectorSummary, PartitionOffsets, PropertyValue, QueryDescription,
+        QueryOffsets, QueryState, QuerySummary, Response, SourceDescription, Statistic,
+    },
 };
+use serde_json::{Map, Value, json};
+use sql_catalog::engine::TopicInfo;
 use sql_plan::{
     catalogue::{Schema, Source, WindowInfo},
     functions::{Form, Function, Parameter},
     text::{ColumnRole, Field, SourceKind, SqlType},
 };
-use sql_runtime::request::reply::StatementResponse;
 
 pub fn render(response: &StatementResponse) -> Value {
     let mut entity = entity(&response.statement, &response.response);

@@ -11,19 +11,19 @@ use crate::{
         result_retention::{expiry_risk, growth_risk, protect_results},
     },
     planner::{KsqlPlanner, with_clause_notices},
+    request::statement::{parse_statement, split_script},
+    rights::read_only::check_writable,
+    state::{KsqlEngine, Outcome, Response, Write},
     statements::validation::Validator,
 };
 use known_queries::KnownQueries;
-use sql_catalog::engine::{Outcome, Response, Session, Write};
+use sql_catalog::engine::Session;
 use sql_plan::text::{Error, Statement};
 use sql_runtime::{
     cluster::{interface::BoxFuture, kafka::await_brokers},
     context::{environment::Environment, session_review::log_notice, shared_engine::SharedEngine},
-    request::{
-        failure::Failure,
-        statement::{parse_statement, split_script},
-    },
-    rights::{access::Access, read_only::check_writable},
+    request::failure::Failure,
+    rights::access::Access,
 };
 use std::sync::Arc;
 use tokio::time::Instant;

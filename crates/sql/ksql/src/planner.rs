@@ -19,9 +19,8 @@ pub(crate) use pull::row_of_no_input;
 pub(crate) use select::limit_of;
 pub(crate) use topics::with_clause_notices;
 
-use sql_catalog::engine::{Engine, Outcome, Refusal, Selection, Session, StatementError, Topics};
-use sql_plan::text::{Error, ParsedStatement, Query};
-use sql_runtime::context::ksql_planning::KsqlPlanning;
+use sql_catalog::engine::Engine;
+use sql_plan::text::Error;
 
 type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -34,32 +33,6 @@ pub struct KsqlPlanner<'a> {
 impl<'a> KsqlPlanner<'a> {
     pub fn new(engine: &'a Engine) -> Self {
         Self { engine }
-    }
-}
-
-/// Lends the planner to the code that must not depend on this dialect.
-#[derive(Debug)]
-pub struct Planning;
-
-impl KsqlPlanning for Planning {
-    fn prepare(
-        &self,
-        engine: &Engine,
-        statement: &ParsedStatement,
-        session: &mut Session,
-        topics: &Topics,
-        now_ms: i64,
-    ) -> Result<Outcome, StatementError> {
-        KsqlPlanner::new(engine).prepare(statement, session, topics, now_ms)
-    }
-
-    fn select_without_key(
-        &self,
-        engine: &Engine,
-        query: &Query,
-        session: &Session,
-    ) -> Result<Selection, Refusal> {
-        KsqlPlanner::new(engine).select_without_key(query, session)
     }
 }
 

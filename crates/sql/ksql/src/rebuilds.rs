@@ -1,4 +1,4 @@
-//! Takes a rebuild from phase to phase. [`sql_catalog::engine::rebuild`] has the phases.
+//! Takes a rebuild from phase to phase. [`crate::state::rebuild`] has the phases.
 //!
 //! Every server does this for every rebuild, and goes only by what the brokers show. The first
 //! command that ends a phase counts, so no server needs to lead, and any of them may die.
@@ -17,14 +17,21 @@ mod preconditions;
 mod stream_swap;
 mod table_swap;
 
-pub(crate) use preconditions::{check_rebuild, find_obstacle};
+pub use preconditions::check_rebuild;
+pub(crate) use preconditions::find_obstacle;
 
-use crate::persistent::applications::belongs_to;
+use crate::{
+    commands::write_command,
+    persistent::applications::belongs_to,
+    state::{
+        KsqlEngine,
+        rebuild::{Handover, Phase, Rebuild},
+    },
+};
 use client::{
     Admin,
     admin::{GroupFilter, GroupState},
 };
-use sql_catalog::engine::rebuild::{Handover, Phase, Rebuild};
 use sql_plan::plan::QueryPlan;
 use sql_runtime::{
     cluster::interface::{BoxFuture, ClusterError},
@@ -101,10 +108,8 @@ impl Rebuilder {
         while self.is_current(rebuild) {
             let engine = self.engine.current();
             let write = engine.transition(rebuild, next.clone());
-            let written = self
-                .commands
-                .write(&access, "", write, engine.next_offset())
-                .await;
+            let written =
+                write_command(&self.commands, &access, "", write, engine.next_offset()).await;
             written.map_err(|failure| ClusterError(failure.message))?;
         }
 
@@ -118,6 +123,7 @@ impl Rebuilder {
     fn current(&self) -> Option<Rebuild> {
         let engine = self.engine.current();
         engine
+            .ksql()
             .rebuilds()
             .find(|rebuild| rebuild.new.query_id == self.id)
             .cloned()
@@ -136,7 +142,7 @@ impl Rebuilder {
 
     fn note(&self, change: impl FnOnce(&mut Rebuild)) {
         self.engine
-            .change(|engine| engine.rebuild_into(&self.id).map(change));
+            .change(|engine| engine.ksql_mut().rebuild_into(&self.id).map(change));
     }
 
     fn note_backlog(&self, backlog: i64) {
@@ -158,6 +164,7 @@ impl Rebuilder {
 
         let engine = self.engine.current();
         let groups: BTreeSet<String> = engine
+            .ksql()
             .plans()
             .map(|plan| format!("{}{}", self.prefix, plan.query_id))
             .collect();

@@ -20,18 +20,19 @@ pub use script::expanded;
 pub use script::{ScriptTest, script_tests};
 pub use sql_topology::format::parse_exactly;
 
-use crate::planner::KsqlPlanner;
+use crate::{
+    planner::KsqlPlanner,
+    registry::register,
+    state::{ExternalRequest, KsqlEngine, Outcome, Write, new_engine},
+};
 use parking_lot::Mutex;
 use queries::Query;
 use schema::registry::{Memory, Registry};
-use sql_catalog::engine::{
-    Engine, ExternalRequest, Insertion, Outcome, Progress, Session, TopicInfo, Topics, Write,
-};
+use sql_catalog::engine::{Engine, Insertion, Progress, Session, TopicInfo, Topics};
 use sql_plan::{
     catalogue::{Catalogue, Source, SourceProperties},
     text::{self, Error, ParsedStatement, Statement},
 };
-use sql_runtime::registry::register;
 use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::InputRecord;
 
@@ -79,7 +80,7 @@ impl Bench {
     pub fn new(settings: BTreeMap<String, String>) -> Self {
         let registry = Arc::new(Memory::default());
         Self {
-            engine: Engine::new(settings).with_registry(Some(registry.clone())),
+            engine: new_engine(settings).with_registry(Some(registry.clone())),
             session: Session::default(),
             topics: Topics::new(),
             queries: Vec::new(),
@@ -97,7 +98,7 @@ impl Bench {
 
     /// Returns the streams, tables and types.
     pub fn catalogue(&self) -> &Catalogue {
-        self.engine.catalogue()
+        self.engine.ksql().catalogue()
     }
 
     /// The stream or table that a topic belongs to.
@@ -145,7 +146,7 @@ impl Bench {
             _ => {}
         }
 
-        self.engine.number_next_query(self.number);
+        self.engine.ksql_mut().number_next_query(self.number);
         let outcome =
             KsqlPlanner::new(&self.engine).prepare(parsed, &mut self.session, &self.topics, NOW);
         match outcome.map_err(|error| Error::new(error.to_string()))? {
@@ -224,7 +225,7 @@ impl Bench {
         if let Some(topic) = write.deletes {
             self.topics.remove(&topic);
             self.records.retain(|(name, _)| *name != topic);
-            sql_runtime::registry::delete_subjects(&topic, &*self.registry)?;
+            sql_runtime::subjects::delete_subjects(&topic, &*self.registry)?;
         }
         actions.into_iter().try_for_each(|action| self.act(action))
     }

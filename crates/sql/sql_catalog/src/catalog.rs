@@ -18,6 +18,7 @@ pub mod indexes;
 mod narrow_types;
 pub mod objects;
 pub(crate) mod pauses;
+pub mod record_source;
 pub mod relation;
 pub mod sink;
 pub mod source;

@@ -7,7 +7,7 @@
 //!
 //! | layer | what it has |
 //! |---|---|
-//! | `catalog`, `engine` (each one module) | The objects as commands store them, and the state machine that applies commands. |
+//! | `catalog`, `engine` (each one module) | The objects as commands store them, and the state machine that applies commands, with ksqlDB's state as its guest. |
 //! | `options` (each one module) | Each option of a statement, with its type, default and prose. |
 //! | `sources`, `views` | The rules among options, and which views can share work or keep their state. |
 //!

@@ -7,5 +7,6 @@ pub mod kafka;
 pub mod range;
 pub mod sample;
 pub mod tombstones;
+pub mod topic_names;
 pub mod topic_settings;
 mod transactions;

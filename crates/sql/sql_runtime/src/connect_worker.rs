@@ -1,14 +1,12 @@
-//! Connectors in SQL: each statement becomes requests to the Connect worker at `ksql.connect.url`.
+//! Sends requests to the Connect worker at `ksql.connect.url`.
 use crate::{
     context::{environment::Environment, shared_engine::SharedEngine},
     request::failure::{Failure, FailureKind},
     rights::credentials::credentials_for_connect,
 };
-use connect_api::status::{ConnectorStatus, replace_free_texts};
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
-use sql_catalog::engine::{ConnectorSummary, Response, connect_tls};
-use sql_plan::text::{Description, Expression, Listing, Property, Statement};
+use connect_api::status::replace_free_texts;
+use serde_json::{Map, Value};
+use sql_catalog::engine::connect_tls;
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 use web::{Client, Credentials, Method, Url, percent_encode};
 
@@ -141,122 +139,6 @@ impl Worker {
             (status, json) => Err(refused(status, &json)),
         }
     }
-
-    /// Runs a statement about connectors.
-    pub async fn run(&self, statement: &Statement) -> Result<Response, Failure> {
-        match statement {
-            Statement::CreateConnector {
-                sink,
-                if_not_exists,
-                name,
-                properties,
-            } => self.create(*sink, *if_not_exists, name, properties).await,
-            Statement::DropConnector { if_exists, name } => {
-                match self
-                    .send(
-                        Method::DELETE,
-                        &format!("/connectors/{}", percent_encode(name)),
-                        None,
-                    )
-                    .await?
-                {
-                    (200..300, _) => Ok(Response::ConnectorDropped(name.clone())),
-                    (404, _) if *if_exists => Ok(Response::Warning(format!(
-                        "Connector '{name}' does not exist."
-                    ))),
-                    (status, json) => Err(refused(status, &json)),
-                }
-            }
-            Statement::Describe(Description::Connector(name)) => {
-                let path = format!("/connectors/{}", percent_encode(name));
-                let info = self.get(&path).await?;
-                let status = self.get(&format!("{path}/status")).await?;
-                // A worker can have topic tracking turned off.
-                let topics = self
-                    .get(&format!("{path}/topics"))
-                    .await
-                    .unwrap_or_default();
-                let topics = serde_json::from_value(topics[name]["topics"].clone()).ok();
-                Ok(Response::ConnectorDescription {
-                    class: class_of(&info),
-                    status,
-                    topics,
-                })
-            }
-            Statement::List(Listing::ConnectorPlugins) => {
-                let plugins = serde_json::from_value(self.get("/connector-plugins").await?);
-                plugins.map(Response::ConnectorPlugins).map_err(|error| {
-                    Failure::internal(format!("Kafka Connect sent an invalid response: {error}"))
-                })
-            }
-            Statement::List(Listing::Connectors { sink }) => self.list(*sink).await,
-            _ => Err(Failure::bad_request(
-                "This statement is not about connectors.",
-            )),
-        }
-    }
-
-    async fn create(
-        &self,
-        sink: bool,
-        if_not_exists: bool,
-        name: &str,
-        properties: &[Property],
-    ) -> Result<Response, Failure> {
-        let request = json!({ "name": name, "config": settings_of(properties) });
-
-        match self
-            .send(Method::POST, "/connectors", Some(&request))
-            .await?
-        {
-            (200..300, info) => {
-                let kind = if sink { "sink" } else { "source" };
-                if info["type"].as_str().is_some_and(|found| found != kind) {
-                    // It runs, but the statement has not meant this one.
-                    self.send(
-                        Method::DELETE,
-                        &format!("/connectors/{}", percent_encode(name)),
-                        None,
-                    )
-                    .await?;
-                    let message =
-                        format!("The class of connector '{name}' is no {kind} connector.");
-                    return Err(Failure::bad_request(message));
-                }
-                Ok(Response::ConnectorCreated(info))
-            }
-            (409, _) if if_not_exists => Ok(Response::Warning(format!(
-                "Connector '{name}' already exists."
-            ))),
-            (status, json) => Err(refused(status, &json)),
-        }
-    }
-
-    async fn list(&self, sink: Option<bool>) -> Result<Response, Failure> {
-        let all = self.get("/connectors?expand=status&expand=info").await?;
-        let wanted = sink.map(|sink| if sink { "sink" } else { "source" });
-        let connectors = all
-            .as_object()
-            .into_iter()
-            .flatten()
-            .filter_map(|(name, parts)| {
-                let status = ConnectorStatus::deserialize(&parts["status"]).unwrap_or_default();
-                let kind = status.kind.as_deref().unwrap_or_default();
-                if wanted.is_some_and(|wanted| wanted != kind) {
-                    return None;
-                }
-
-                Some(ConnectorSummary {
-                    name: name.clone(),
-                    kind: kind.to_owned(),
-                    class: class_of(&parts["info"]),
-                    state: status.connector.state.clone(),
-                    tasks: status.tasks.len(),
-                    running_tasks: status.running_tasks(),
-                })
-            });
-        Ok(Response::Connectors(connectors.collect()))
-    }
 }
 
 /// Whether a worker is older than the previous release, by its response to `GET /`. Such a worker
@@ -269,18 +151,6 @@ pub fn is_outdated_worker(about: &Value) -> bool {
         .as_str()
         .is_some_and(|it| it.starts_with("0."));
     is_mainstem && about.get("release_level").is_none()
-}
-
-/// Returns the WITH clause of CREATE CONNECTOR as Connect takes it.
-pub fn settings_of(properties: &[Property]) -> Map<String, Value> {
-    let text = |value: &Expression| match value {
-        Expression::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    properties
-        .iter()
-        .map(|it| (it.name.clone(), text(&it.value).into()))
-        .collect()
 }
 
 /// Compares the settings that Connect reports. A hidden secret counts as equal.
@@ -301,13 +171,8 @@ pub fn hide_traces(status: &mut Value) {
     });
 }
 
-fn class_of(info: &Value) -> Option<String> {
-    info["config"]["connector.class"]
-        .as_str()
-        .map(str::to_owned)
-}
-
-fn refused(status: u16, response: &Value) -> Failure {
+/// Returns the failure for a response that is not successful.
+pub fn refused(status: u16, response: &Value) -> Failure {
     let message = response["message"]
         .as_str()
         .unwrap_or("no reason was given");
@@ -325,6 +190,7 @@ fn refused(status: u16, response: &Value) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn connect_is_trusted_by_the_trust_store_of_the_port_unless_it_has_its_own_settings() {

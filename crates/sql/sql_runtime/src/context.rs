@@ -3,6 +3,5 @@
 pub mod blocking;
 pub mod environment;
 pub mod erasure;
-pub mod ksql_planning;
 pub mod session_review;
 pub mod shared_engine;

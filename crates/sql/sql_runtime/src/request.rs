@@ -3,5 +3,3 @@
 pub mod dialect;
 pub mod failure;
 pub mod reply;
-pub mod script;
-pub mod statement;

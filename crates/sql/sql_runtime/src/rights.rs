@@ -15,7 +15,5 @@ pub mod credentials;
 pub mod owner;
 pub mod read_only;
 pub mod reads;
-pub mod required;
 pub mod roles;
-pub mod schemas;
 pub mod user_limits;

@@ -1,4 +1,6 @@
-//! Runs the statements of PostgreSQL's dialect, and chooses the dialect of each statement.
+//! Runs the statements of PostgreSQL's dialect.
+//!
+//! It knows ksqlDB's dialect only through the catalog's `Guest`, and the traits in `adhoc/guest.rs`.
 //!
 //! A statement runs on a thread of its own, and blocks while it waits for the crates below.
 //!
@@ -7,7 +9,6 @@
 //! | layer | what it has |
 //! |---|---|
 //! | `adhoc`, `subscriptions`, `statements` | `SELECT`, `SUBSCRIBE`, and all other statements. |
-//! | `deployment` (each one module) | Makes the catalog equal a file. |
 //!
 //! This crate is internal. Programs depend on `mainstem-sql`.
 #![allow(
@@ -16,6 +17,5 @@
 )]
 
 pub mod adhoc;
-pub mod deployment;
 pub mod statements;
 pub mod subscriptions;

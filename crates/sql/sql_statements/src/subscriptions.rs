@@ -22,8 +22,7 @@
 mod changes;
 mod feed;
 mod filter;
-mod follower;
-pub mod guard;
+pub mod follower;
 mod inbox;
 mod moment;
 mod plain_view;

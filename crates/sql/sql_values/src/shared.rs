@@ -6,6 +6,8 @@
 //! written, while `jsonb` sorts its keys, drops duplicates and normalizes its numbers.
 pub mod calendar;
 pub mod like;
+pub mod nearest;
 pub mod random;
+pub mod rejection;
 pub mod similar;
 pub mod strings;

@@ -27,17 +27,19 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use ksql::{
+    commands::response_to,
     entities::render,
     persistent::{
         peers::PAGES_ROUTE,
         status::{QUERIES_PATH, STATUS_PATH},
     },
     reading::transient::SelectOptions,
+    rights::checks::{require_insert, require_status, require_stores},
 };
 use rows::Form;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
-use sql_catalog::engine::{Session, check_name, to_text};
+use sql_catalog::engine::{Session, TERMINATE_CLUSTER, check_name, to_text};
 use sql_runtime::{
     request::{
         dialect::Dialect,
@@ -300,7 +302,7 @@ async fn terminate(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResu
         .commands
         .terminate(&server.access, &delete_topic_list)
         .await
-        .map(|status| Json(json!([render(&status)])))
+        .map(|applied| Json(json!([render(&response_to(TERMINATE_CLUSTER, applied))])))
 }
 
 async fn query(server: Server, uri: Uri, headers: HeaderMap, bytes: Bytes) -> RestResult<Response> {
@@ -413,7 +415,7 @@ async fn inserts_stream(
         return Err(Failure::bad_request(message));
     }
 
-    server.access.require_insert(&target).await?;
+    require_insert(&server.access, &target).await?;
     let (sender, acks) = mpsc::channel::<String>(MAX_PENDING_ACKS);
     tokio::spawn(insert_rows(server, target, lines, sender));
     Ok(ack_response(acks, &headers))
@@ -531,7 +533,7 @@ async fn statuses(server: Server) -> Json<Value> {
 }
 
 async fn status(server: Server, Path(id): Path<String>) -> RestResult<Json<Value>> {
-    server.access.require_status(&id).await?;
+    require_status(&server.access, &id).await?;
     let found = server.status(&id);
     found
         .map(Json)
@@ -595,7 +597,7 @@ async fn store_page(server: Server, Path(application): Path<String>, bytes: Byte
         return (StatusCode::SERVICE_UNAVAILABLE, "does not run the query").into_response();
     };
 
-    match server.access.require_stores(&instance.query_id).await {
+    match require_stores(&server.access, &instance.query_id).await {
         Ok(()) => instance.handle.queries().respond(&bytes).await,
         Err(failure) => failure.into_response(),
     }

@@ -2,15 +2,17 @@
 use super::{
     entrance::Entrance, follower::CommandFollower, info::ServerInfo, metrics::MetricsPage,
 };
+use crate::guest::{dialect::KsqlDialect, reader::KsqlParts, view_source};
 use ksql::{
-    bridge::Bridge,
     headless::HeadlessScript,
+    inference::Inference,
     persistent::{
         applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
         statistics::Statistics, status::ServiceStatus,
     },
-    planner::Planning,
     reading::{metrics::PullMetrics, shared_readers::SharedReaders, transient::TransientQueries},
+    runtime::{selects::Selects, services::Services},
+    state::{KsqlEngine, new_engine},
     statements::{
         assertions::Assertions, deletion::Deletions, executor::Executor,
         external::ExternalRequests, inserts::Inserts, log_stream::LogStream, validation::Validator,
@@ -19,7 +21,7 @@ use ksql::{
     tables::{cache::Views, reader::TableReader},
 };
 use parking_lot::Mutex;
-use sql_catalog::engine::{Engine, find_setting};
+use sql_catalog::engine::find_setting;
 use sql_relations::{
     connectors::service::ManagedConnectors,
     relations::{sources::service::Sources, tables::journals::StoredTables},
@@ -32,12 +34,12 @@ use sql_runtime::{
     context::{
         environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
     },
-    inference::Inference,
     rights::user_limits::UserLimits,
-    runtime::{member::ServiceMember, selects::Selects, services::Services},
+    runtime::member::ServiceMember,
     service::Service,
 };
-use sql_statements::adhoc::{limits::AdHocLimits, runner::QueryRunner, view_source};
+use sql_statements::adhoc::{limits::AdHocLimits, runner::QueryRunner};
+use sql_topology::topology::Host;
 use std::sync::Arc;
 
 /// The parts that the ports and the public API call. No part knows this struct.
@@ -74,14 +76,15 @@ impl Components {
     /// Builds a server with an empty catalog. A headless one has no command topic.
     pub(super) async fn new(
         environment: Environment,
+        host: Arc<Host>,
         queries: Arc<dyn Queries>,
         command_topic: Option<String>,
     ) -> Self {
-        let engine = Engine::new(environment.settings.clone())
+        let engine = new_engine(environment.settings.clone())
             .with_registry(environment.host.registry.clone())
             .with_seed(host::random_seed())
             .with_library(open_wasm_library(&environment));
-        let services = Arc::new(Services::start(&environment, &engine).await);
+        let services = Arc::new(Services::start(&environment, &engine, host).await);
         if let Some(applications) = queries.applications() {
             applications.attach(&services);
         }
@@ -117,7 +120,7 @@ impl Components {
         // The rows and columns of tables and topics.
         let views = Arc::new(Views::new(
             Arc::clone(&environment.cluster),
-            Arc::clone(&environment.host),
+            Arc::clone(&services.host),
             Arc::clone(&services),
         ));
         let tables = Arc::new(TableReader {
@@ -129,7 +132,6 @@ impl Components {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
             user_limits: Arc::clone(&user_limits),
-            planning: &Planning,
         });
 
         let sources = Arc::new(Sources::new(&environment, &services.storage));
@@ -147,7 +149,7 @@ impl Components {
                 writers: views.clone(),
                 environment: Arc::clone(&environment),
                 engine: Arc::clone(&engine),
-                services: Arc::clone(&services),
+                services: Arc::clone(&services.common),
                 member: Arc::clone(&member),
                 command_topic: command_topic.clone(),
                 server_id: host::random_seed(),
@@ -276,7 +278,7 @@ impl Components {
         let service = Arc::new(Service {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
-            services: Arc::clone(&services),
+            services: Arc::clone(&services.common),
             member,
             user_limits: Arc::clone(&user_limits),
             commands: Arc::clone(&commands),
@@ -288,13 +290,13 @@ impl Components {
             sources: Arc::clone(&sources),
             connectors: connectors.start(),
         });
-        let bridge = Box::new(Bridge {
+        let guest = Box::new(KsqlDialect::new(KsqlParts {
             executor: Arc::clone(&executor),
             log_stream: Arc::clone(&log_stream),
             tables,
             transient: Arc::clone(&transient),
-        });
-        let adhoc = Arc::new(QueryRunner::new(&relations, &inference, bridge, limits));
+        }));
+        let adhoc = Arc::new(QueryRunner::new(&relations, guest, limits));
 
         // What the ports call.
         let entrance = Entrance {

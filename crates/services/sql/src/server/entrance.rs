@@ -4,10 +4,25 @@
 //! next.
 mod changes;
 
+use crate::{
+    guest::{
+        granted_query::granted_pull_query,
+        guard::{Reader, guarded},
+    },
+    http_query::{AdHocPurpose, CellForm, schema_of, start_adhoc},
+    routing::{Route, Router, ScriptRoute},
+};
 use changes::as_push_query;
 use ksql::{
-    planner::{KsqlPlanner, Planning},
+    planner::KsqlPlanner,
     reading::transient::{SelectOptions, TransientQueries},
+    request::{
+        failure::ExecutionError,
+        reply::{Reply, Rows, StatementResponse},
+        statement::{ClassifiedStatement, KsqlText, parse_ksql, split_script},
+    },
+    runtime::selects::Selects,
+    state::{Response, dialect_warning},
     statements::{executor::Executor, log_stream::LogStream},
 };
 use query::{SqlState, definition};
@@ -18,27 +33,18 @@ use sql_runtime::{
     context::{session_review::SessionReview, shared_engine::SharedEngine},
     request::{
         dialect::{DIALECT_SETTING, Dialect},
-        failure::{ExecutionError, Failure},
-        reply::{Reply, Rows, StatementResponse, Warnings, with_hint},
-        statement::{ClassifiedStatement, KsqlText, parse_ksql, split_script},
+        failure::Failure,
+        reply::{Warnings, with_hint},
     },
     rights::access::Access,
-    runtime::selects::Selects,
 };
 use sql_statements::{
-    adhoc::{
-        control::Control,
-        execution::Execution,
-        http_query::{AdHocPurpose, CellForm, schema_of, start_adhoc},
-        runner::QueryRunner,
-    },
+    adhoc::{control::Control, execution::Execution, runner::QueryRunner},
     statements::{
-        granted_query::granted_pull_query,
-        routing::{PostgresStatement, Route, Router, ScriptRoute, ViewRequest},
+        request::{Answer, PostgresStatement, ViewRequest},
         script,
     },
     subscriptions::{
-        guard::{Reader, guarded},
         shared_reader::RelationReaders,
         start::{Request, subscribe},
     },
@@ -116,7 +122,7 @@ impl Entrance {
         dialect: Dialect,
     ) -> (usize, Result<Vec<StatementResponse>, ExecutionError>) {
         let engine = self.engine.current();
-        let router = Router::for_http(&Planning, &engine, session, dialect);
+        let router = Router::for_http(&engine, session, dialect);
         let outcome = match router.route_script(pieces) {
             Ok(ScriptRoute::Ksql(count)) => {
                 let responses = self.run_in_ksql(access, &pieces[..count], session).await;
@@ -129,7 +135,7 @@ impl Entrance {
         };
 
         match outcome {
-            Ok(response) => (1, Ok(vec![response])),
+            Ok(completed) => (1, Ok(vec![response_of(completed)])),
             Err(error) => (1, Err(script::failure(pieces[0].text, &error).into())),
         }
     }
@@ -249,7 +255,7 @@ impl Entrance {
 
         let engine = self.engine.current();
         let dialect = options.dialect.unwrap_or(Dialect::Ksql);
-        let router = Router::for_http(&Planning, &engine, session, dialect);
+        let router = Router::for_http(&engine, session, dialect);
 
         match router.route(piece) {
             Ok(Route::Postgres(PostgresStatement::Definition(ViewRequest {
@@ -351,10 +357,7 @@ impl Entrance {
     }
 
     fn warn_of_dialect(&self, statement: &ClassifiedStatement<'_>, warnings: &Warnings) {
-        if let Some(warning) = self
-            .engine
-            .current()
-            .dialect_warning(&statement.parsed.statement)
+        if let Some(warning) = dialect_warning(&self.engine.current(), &statement.parsed.statement)
         {
             warnings.push(warning);
         }
@@ -391,4 +394,17 @@ fn unsets_dialect(piece: &KsqlText<'_>, engine: &Engine, session: &Session) -> b
     piece.parse(engine, session).is_ok_and(
         |it| matches!(&it.statement, Statement::UnsetProperty(name) if name == DIALECT_SETTING),
     )
+}
+
+/// Gives the result of a statement in PostgreSQL's dialect the form of the REST API.
+fn response_of(completed: script::Completed) -> StatementResponse {
+    let response = match completed.answer {
+        Answer::Done(message) => Response::Done(message),
+        Answer::Returned { columns, rows } => Response::Returned { columns, rows },
+        Answer::Rows { columns, rows } => Response::Rows { columns, rows },
+    };
+    StatementResponse {
+        risks: completed.warnings,
+        ..StatementResponse::new(&completed.text, response)
+    }
 }

@@ -2,12 +2,11 @@
 use ksql::{
     persistent::applications::{self, Queries, QueryChange},
     rebuilds::Rebuilder,
+    runtime::services::Services,
+    state::{Action, KsqlEngine, new_engine},
     tables::cache::{self, Views},
 };
-use sql_catalog::{
-    engine::{Action, Engine},
-    views::family::trunks_and_views,
-};
+use sql_catalog::{engine::Engine, views::family::trunks_and_views};
 use sql_plan::catalogue::DeclaredTiming;
 use sql_relations::{
     relations::{copy_namespaces, sources::service::Sources, tables::journals::StoredTables},
@@ -18,7 +17,7 @@ use sql_runtime::{
     cluster::interface::{ClusterError, Read, Reader, TopicRecord},
     commands::{log::CommandLog, reencryption::CommandSequence},
     context::shared_engine::SharedEngine,
-    runtime::{applications::ApplicationHost, services::Services},
+    runtime::applications::ApplicationHost,
 };
 use std::sync::Arc;
 use streams::InputRecord;
@@ -49,7 +48,7 @@ impl CommandFollower {
     ) -> JoinHandle<Result<(), ClusterError>> {
         let has_cluster = self.queries.applications().is_some();
         self.engine
-            .change(|engine| engine.can_rebuild = has_cluster);
+            .change(|engine| engine.ksql_mut().can_rebuild = has_cluster);
 
         tokio::spawn(Arc::clone(self).follow_commands(reader))
     }
@@ -63,8 +62,10 @@ impl CommandFollower {
         let before = self.engine.current();
         self.engine
             .change(|engine| *engine = engine.without_commands());
-        self.views
-            .remove_outdated(before.catalogue(), self.engine.current().catalogue());
+        self.views.remove_outdated(
+            before.ksql().catalogue(),
+            self.engine.current().ksql().catalogue(),
+        );
     }
 
     pub(super) fn report_end(&self, ended: Result<Result<(), ClusterError>, JoinError>) {
@@ -153,8 +154,10 @@ impl CommandFollower {
         let before = self.engine.current();
         let actions = self.apply_to_engine(record);
 
-        self.views
-            .remove_outdated(before.catalogue(), self.engine.current().catalogue());
+        self.views.remove_outdated(
+            before.ksql().catalogue(),
+            self.engine.current().ksql().catalogue(),
+        );
         self.follow_changes(&before);
         for action in actions {
             self.act(action);
@@ -169,13 +172,14 @@ impl CommandFollower {
         let key = record.key.as_deref();
         let value = record.value.as_deref();
         self.engine
-            .change(|engine| engine.apply(record.offset, key, value))
+            .change(|engine| engine.apply_record(record.offset, key, value))
     }
 
     /// Starts the queries that the engine has, and discards the local state of all others.
     pub(crate) fn start_all(&self) {
         let engine = self.engine.current();
         let tables = engine
+            .ksql()
             .catalogue()
             .sources()
             .map(|source| cache::namespace(source));
@@ -184,6 +188,7 @@ impl CommandFollower {
             .flat_map(|view| views::context::kept_namespaces(&view));
         self.services.storage.keep_only(
             engine
+                .ksql()
                 .plans()
                 .map(|plan| applications::namespace(&plan.query_id))
                 .chain(tables)
@@ -192,11 +197,15 @@ impl CommandFollower {
                 .chain(generations),
         );
 
-        self.follow_changes(&Engine::default());
-        for action in engine.queries().flat_map(|(id, _)| engine.restart(id)) {
+        self.follow_changes(&new_engine(Default::default()));
+        for action in engine
+            .ksql()
+            .queries()
+            .flat_map(|(id, _)| engine.ksql().restart(id))
+        {
             self.act(action);
         }
-        for rebuild in engine.rebuilds() {
+        for rebuild in engine.ksql().rebuilds() {
             self.act(Action::Start(Arc::clone(&rebuild.new)));
         }
     }
@@ -216,17 +225,25 @@ impl CommandFollower {
         };
         let engine = self.engine.current();
 
-        let mut timings = before.timings_by_topic();
+        let mut timings = before.ksql().timings_by_topic();
         timings
             .values_mut()
             .for_each(|timing| *timing = DeclaredTiming::default());
-        timings.extend(engine.timings_by_topic());
+        timings.extend(engine.ksql().timings_by_topic());
         for (topic, timing) in timings {
             applications.declare(&topic, timing);
         }
 
-        for id in engine.rebuilds().map(|rebuild| &rebuild.new.query_id) {
-            if before.rebuilds().all(|known| known.new.query_id != *id) {
+        for id in engine
+            .ksql()
+            .rebuilds()
+            .map(|rebuild| &rebuild.new.query_id)
+        {
+            if before
+                .ksql()
+                .rebuilds()
+                .all(|known| known.new.query_id != *id)
+            {
                 let rebuilder = Rebuilder {
                     id: id.clone(),
                     prefix: applications.prefix().to_owned(),
@@ -261,6 +278,7 @@ impl CommandFollower {
             let is_known = self
                 .engine
                 .current()
+                .ksql()
                 .queries()
                 .any(|(known, query)| known == id && query.error == error);
 
@@ -270,7 +288,7 @@ impl CommandFollower {
                 tracing::error!("query {id} does not run: {error}");
             }
             self.engine
-                .change(|engine| engine.query_changed(&id, error));
+                .change(|engine| engine.ksql_mut().query_changed(&id, error));
         }
     }
 }

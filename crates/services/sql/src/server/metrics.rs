@@ -3,14 +3,12 @@
 use ksql::{
     persistent::applications::Queries,
     reading::metrics::{PullMetrics, histogram},
+    runtime::{observer::Observer, selects::Selects, services::Services},
+    state::{KsqlEngine, QueryState},
     tables::cache::Views,
 };
 use parking_lot::Mutex;
-use sql_catalog::engine::QueryState;
-use sql_runtime::{
-    context::shared_engine::SharedEngine,
-    runtime::{observer::Observer, selects::Selects, services::Services},
-};
+use sql_runtime::context::shared_engine::SharedEngine;
 use sql_statements::adhoc::runner::QueryRunner;
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use streams::Status;
@@ -116,7 +114,7 @@ impl MetricsPage {
         let transient = self.selects.count();
         let engine = self.engine.current();
         let cluster = ("ksql_cluster", service.as_deref().unwrap_or_default());
-        let persistent = engine.queries().count();
+        let persistent = engine.ksql().queries().count();
         let with = |status| {
             instances
                 .iter()
@@ -159,7 +157,7 @@ impl MetricsPage {
             (
                 "error_queries",
                 "Queries that have failed.",
-                (engine.count_of(QueryState::Error) + engine.broken().count()) as f64,
+                (engine.ksql().count_of(QueryState::Error) + engine.ksql().broken().count()) as f64,
             ),
             (
                 "messages_consumed_per_sec",
@@ -185,7 +183,7 @@ impl MetricsPage {
             Kind::Gauge,
             "The state of a query.",
         );
-        for (id, query) in engine.queries() {
+        for (id, query) in engine.ksql().queries() {
             family.sample(
                 &[
                     cluster,
@@ -207,6 +205,7 @@ impl MetricsPage {
         let mut rates = Vec::new();
 
         for (id, observer) in engine
+            .ksql()
             .queries()
             .filter_map(|(id, _)| Some((id, applications?.observer(id)?)))
         {
@@ -242,11 +241,14 @@ impl MetricsPage {
 
         for state in [QueryState::Running, QueryState::Paused, QueryState::Error] {
             let broken = if state == QueryState::Error {
-                engine.broken().count()
+                engine.ksql().broken().count()
             } else {
                 0
             };
-            family.sample(&[("state", state.name())], engine.count_of(state) + broken);
+            family.sample(
+                &[("state", state.name())],
+                engine.ksql().count_of(state) + broken,
+            );
         }
 
         let mut family = page.family(
@@ -254,12 +256,13 @@ impl MetricsPage {
             Kind::Gauge,
             "The state of a persistent query.",
         );
-        for (id, query) in engine.queries() {
+        for (id, query) in engine.ksql().queries() {
             family.sample(&[("query_id", id), ("state", query.state.name())], 1_u64);
         }
 
         let applications = self.queries.applications();
         let observers: Vec<(&str, Arc<Observer>)> = engine
+            .ksql()
             .queries()
             .filter_map(|(id, _)| Some((id, applications?.observer(id)?)))
             .collect();

@@ -4,6 +4,7 @@
 //! time. A new process reads the restored command topic, and rebuilds the state.
 use super::follower::CommandFollower;
 use client::{Cluster, restores::RestoreWatch};
+use ksql::state::KsqlEngine;
 use std::{sync::Weak, time::Duration};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -22,7 +23,7 @@ pub(super) async fn stop_after_restore(cluster: Cluster, follower: Weak<CommandF
 
     tracing::error!("{MESSAGE}");
     follower.commands.mark_outdated(MESSAGE);
-    for (id, _) in follower.engine.current().queries() {
+    for (id, _) in follower.engine.current().ksql().queries() {
         follower.queries.pause(id);
     }
     follower.materialized.close().await;

@@ -6,6 +6,7 @@ mod handover;
 mod peers;
 
 use super::{background::BackgroundTask, components::Components};
+use crate::deployment::{HEADLESS, Report, Request, apply_file, file::digest, plan_file};
 use peers::{Peers, Standing};
 use postgres_wire::codes;
 use query::{Result, SqlState};
@@ -21,7 +22,6 @@ use sql_runtime::{
 };
 use sql_statements::{
     adhoc::runner::QueryRunner,
-    deployment::{HEADLESS, Report, Request, file::digest},
     statements::{script::in_session, session::ViewSession},
 };
 use std::{
@@ -106,11 +106,7 @@ impl Applier {
     async fn check(&self) -> Result<(), Failure> {
         while !self.is_applied() {
             let offset = self.engine.current().next_offset();
-            match self
-                .run(|session, request| session.plan_file(request))
-                .await
-                .and_then(|it| it.check_losses())
-            {
+            match self.run(plan_file).await.and_then(|it| it.check_losses()) {
                 Ok(()) => break,
                 Err(error) if OUTAGES.contains(&error.code()) => break,
                 // Another server applies the file just now.
@@ -156,9 +152,7 @@ impl Applier {
                 self.settled.notify_one();
             }
             Standing::Leading => {
-                let report = self
-                    .run(|session, request| session.apply_file(request))
-                    .await?;
+                let report = self.run(apply_file).await?;
                 for change in report.changes {
                     tracing::info!("applied: {:?} {}", change.action, change.object);
                 }

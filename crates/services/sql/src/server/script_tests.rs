@@ -4,7 +4,12 @@
 mod records;
 
 use super::Server;
-use ksql::tester::{self, RowAssertion, ScriptTest, expanded, judge_error};
+use crate::deployment::{Request, TEST_INPUT, apply_file, file::refuse_search_path};
+use ksql::{
+    request::{reply::Item, script::zone_of, statement::is_adhoc_query},
+    state::KsqlEngine,
+    tester::{self, RowAssertion, ScriptTest, expanded, judge_error},
+};
 use postgres_wire::{PUBLIC, WriteTarget};
 use query::{Token, quote_identifier, tokenize};
 use records::Recording;
@@ -12,14 +17,8 @@ use sql_catalog::engine::Session;
 use sql_runtime::request::{
     dialect::{DIALECT_SETTING, Dialect},
     failure::Failure,
-    reply::Item,
-    script::zone_of,
-    statement::is_adhoc_query,
 };
-use sql_statements::{
-    deployment::{Request, TEST_INPUT, file::refuse_search_path},
-    statements::script::{failure, in_session},
-};
+use sql_statements::statements::script::{failure, in_session};
 use std::{collections::BTreeMap, path::Path};
 
 /// So many rows are shown when an assertion fails.
@@ -125,7 +124,7 @@ impl TestRun<'_> {
         let entrance = &self.server.components.entrance;
         let access = self.server.access.for_file();
         let applied = in_session(&entrance.adhoc, &access, &self.session, move |it| {
-            it.apply_file(&request)
+            apply_file(it, &request)
         })
         .await;
         applied
@@ -192,7 +191,13 @@ impl TestRun<'_> {
     async fn flush_queries(&self) -> Result<(), Failure> {
         let components = &self.server.components;
         let engine = components.engine.current();
-        let topics = Vec::from_iter(engine.catalogue().sources().map(|it| it.topic.as_str()));
+        let topics = Vec::from_iter(
+            engine
+                .ksql()
+                .catalogue()
+                .sources()
+                .map(|it| it.topic.as_str()),
+        );
         components
             .materialized
             .flush_writers(&topics, &mut <_>::default())

@@ -1,13 +1,17 @@
 //! Starts a server, either on its command topic or on a file of statements.
 use super::{command_topic::CommandTopic, components::Components, registration, rollout};
-use ksql::{headless::transition_topic, persistent::applications::Queries};
+use ksql::{
+    headless::transition_topic, persistent::applications::Queries, request::script::needs_catalog,
+    state::KsqlEngine,
+};
 use sql_catalog::engine::{NewTopic, find_setting};
 use sql_runtime::{
     cluster::{interface::ClusterError, kafka::await_brokers},
     commands::log::ServiceFile,
     context::environment::Environment,
-    request::{failure::Failure, script::needs_catalog},
+    request::failure::Failure,
 };
+use sql_topology::topology::Host;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -18,14 +22,16 @@ const BROKERS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Starts to follow the command topic. The server is ready once it has applied all old commands.
 pub(super) async fn start_interactive(
     environment: Environment,
+    host: Arc<Host>,
     queries: Arc<dyn Queries>,
 ) -> Result<Components, ClusterError> {
     let topic = command_topic(&environment);
-    follow_topic(environment, queries, topic, None).await
+    follow_topic(environment, host, queries, topic, None).await
 }
 
 async fn follow_topic(
     environment: Environment,
+    host: Arc<Host>,
     queries: Arc<dyn Queries>,
     topic: NewTopic,
     file: Option<ServiceFile>,
@@ -38,7 +44,8 @@ async fn follow_topic(
     await_brokers(&*cluster, &topic, Instant::now() + BROKERS_TIMEOUT).await;
     cluster.create_topic(&topic).await?;
 
-    let mut components = Components::new(environment, queries, Some(topic.name.clone())).await;
+    let mut components =
+        Components::new(environment, host, queries, Some(topic.name.clone())).await;
     let has_file = file.is_some();
     if let Some(file) = file {
         components.commands.file.get_or_init(|| file);
@@ -85,6 +92,7 @@ async fn follow_topic(
 /// Applies a script, and starts its queries.
 pub(super) async fn start_headless(
     environment: Environment,
+    host: Arc<Host>,
     queries: Arc<dyn Queries>,
     script: &str,
 ) -> Result<Components, Failure> {
@@ -103,8 +111,14 @@ pub(super) async fn start_headless(
             script: script.to_owned(),
             has_failed: false.into(),
         };
-        let mut components =
-            Box::pin(follow_topic(environment, queries, catalog, Some(file))).await?;
+        let mut components = Box::pin(follow_topic(
+            environment,
+            host,
+            queries,
+            catalog,
+            Some(file),
+        ))
+        .await?;
         let deadline = Instant::now() + BROKERS_TIMEOUT;
         components.rollout = Some(Box::pin(rollout::start(&components, script, deadline)).await?);
         return Ok(components);
@@ -114,14 +128,22 @@ pub(super) async fn start_headless(
         name: transition_topic(&environment),
         ..command_topic(&environment)
     };
-    let components = Components::new(environment, queries, None).await;
-    components.engine.change(|engine| engine.is_headless = true);
+    let components = Components::new(environment, host, queries, None).await;
+    components
+        .engine
+        .change(|engine| engine.ksql_mut().is_headless = true);
 
     let deadline = Instant::now() + BROKERS_TIMEOUT;
     Box::pin(components.log_stream.set_up_processing_log()).await;
     components.headless.apply(script, deadline).await?;
 
-    let has_rebuilds = components.engine.current().rebuilds().next().is_some();
+    let has_rebuilds = components
+        .engine
+        .current()
+        .ksql()
+        .rebuilds()
+        .next()
+        .is_some();
     if has_rebuilds {
         // The follower starts the queries once it knows how far the rebuilds are.
         await_brokers(&*cluster, &transitions, deadline).await;

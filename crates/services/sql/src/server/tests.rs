@@ -12,13 +12,14 @@ mod tables;
 mod takeover;
 
 use super::*;
+use ksql::state::{Response, StatementError};
 use parking_lot::Mutex;
 use schema::{
     data::Value as Data,
     registry::{self, Memory, Registry},
 };
 use serde_json::{Value, json};
-use sql_catalog::engine::{Insertion, NewTopic, Response, StatementError, Topics, find_setting};
+use sql_catalog::engine::{Insertion, NewTopic, Topics, find_setting};
 use sql_plan::eval::LogEntry;
 use sql_runtime::runtime::row_memory;
 use sql_topology::topology::ResultRow;

@@ -1,9 +1,9 @@
 //! Reads the plans that ksqlDB's releases have recorded, and compares the names of internal topics with theirs.
 //!
 //! `KSQLDB_PLANS` names the folder `historical_plans` of ksqlDB's source. Its licence keeps it out of this project.
+use ksql::state::{Action, KsqlEngine, new_engine};
 use schema::registry::Memory;
 use serde_json::{Value, json};
-use sql_catalog::engine::{Action, Engine};
 use sql_plan::functions::Functions;
 use sql_topology::topology::{Host, topology};
 use std::{
@@ -47,12 +47,12 @@ fn recorded_plans_run_with_ksqldbs_internal_topics() {
 fn check(folder: &Path) -> Result<&'static str, String> {
     let read = |name: &str| std::fs::read_to_string(folder.join(name)).unwrap();
     let recorded: Value = serde_json::from_str(&read("plan.json")).unwrap();
-    let mut engine = Engine::default();
+    let mut engine = new_engine(Default::default());
     let mut last = None;
     for (offset, plan) in (0..).zip(recorded["plan"].as_array().unwrap()) {
         let command = json!({ "statement": plan["statementText"], "plan": plan }).to_string();
-        let actions = engine.apply(offset, None, Some(command.as_bytes()));
-        if let Some((_, failed)) = engine.broken().next() {
+        let actions = engine.apply_record(offset, None, Some(command.as_bytes()));
+        if let Some((_, failed)) = engine.ksql().broken().next() {
             return Err(failed.reason.clone());
         }
 

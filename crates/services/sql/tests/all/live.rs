@@ -5,10 +5,11 @@ use client::{
     consumer::{self, End, Start},
     producer,
 };
+use ksql::state::{KsqlEngine, new_engine};
 use mainstem_sql::server::{Applications, Cluster, KafkaCluster, Parts, Rows, Server};
 use schema::registry::Registry;
 use serde_json::Value;
-use sql_catalog::engine::{Engine, NewTopic, Session};
+use sql_catalog::engine::{NewTopic, Session};
 use sql_topology::topology::Host;
 use std::{
     collections::BTreeMap,
@@ -207,16 +208,16 @@ impl Client {
     }
 
     pub(crate) fn running_queries(&self) -> Queries {
-        let mut engine = Engine::default();
+        let mut engine = new_engine(Default::default());
         for command in self.records(&format!("_confluent-ksql-{SERVICE}_command_topic")) {
-            engine.apply(
+            engine.apply_record(
                 command.offset,
                 command.key.as_deref(),
                 command.value.as_deref(),
             );
         }
 
-        let queries = engine.queries().map(|(id, query)| {
+        let queries = engine.ksql().queries().map(|(id, query)| {
             let topics = query
                 .plan
                 .physical_plan

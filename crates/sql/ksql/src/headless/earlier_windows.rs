@@ -4,8 +4,9 @@
 //! wait for their slower source. Headless mode plans its statements at each start. So an empty
 //! topic among the query's own says that it began with the present rules.
 use super::HeadlessScript;
+use crate::state::{KsqlEngine, Write};
 use sql_catalog::engine::{
-    AWAITS_ALL_SOURCES, NewTopic, REOPENS_SESSIONS, Session, Topics, Write, find_setting,
+    AWAITS_ALL_SOURCES, NewTopic, REOPENS_SESSIONS, Session, Topics, find_setting,
     old_defaults::CLOSES_SESSIONS,
 };
 use sql_plan::{

@@ -8,12 +8,15 @@ mod rebuilds;
 
 pub use rebuilds::transition_topic;
 
-use crate::persistent::applications::prefix;
+use crate::{
+    persistent::applications::prefix,
+    state::{Command, KsqlEngine, Write},
+};
 use rebuilds::{Phases, Predecessor, read_phases};
 use serde::{Deserialize, Serialize};
 use sql_catalog::engine::{
-    CURRENT_TABLES, Command, Engine, Insertion, KEEPS_HISTORIES, NewTopic, RESULT_RETENTION,
-    Topics, Write, find_setting,
+    CURRENT_TABLES, Engine, Insertion, KEEPS_HISTORIES, NewTopic, RESULT_RETENTION, Topics,
+    find_setting,
 };
 use sql_plan::{
     plan::{DdlCommand, QueryPlan, upgraded},
@@ -142,7 +145,7 @@ impl KnownQueries {
         };
         let name = self.choose_name(&stem, &statement);
 
-        let is_replacement = !is_insert && engine.creating_query(&query.sink).is_some();
+        let is_replacement = !is_insert && engine.ksql().creating_query(&query.sink).is_some();
         let full_text = with_views(engine, &parsed.statement);
         let known = self.to_continue(&name, &full_text);
         let planned_id = query.query_id.clone();
@@ -375,8 +378,8 @@ fn internal_replicas(environment: &Environment) -> Option<i16> {
 
 fn with_views(engine: &Engine, statement: &Statement) -> String {
     let query = match statement {
-        Statement::CreateAs(create) => engine.catalogue().without_views(&create.query),
-        Statement::InsertInto { query, .. } => engine.catalogue().without_views(query),
+        Statement::CreateAs(create) => engine.ksql().catalogue().without_views(&create.query),
+        Statement::InsertInto { query, .. } => engine.ksql().catalogue().without_views(query),
         _ => return statement.to_string(),
     };
     let expanded = query.map(|it| it.to_string()).unwrap_or_default();

@@ -14,23 +14,21 @@ pub use interface::{Queries, QueryChange};
 pub(crate) use running::Phase;
 
 use super::retention::{self, WindowTopics};
+use crate::{
+    runtime::{instance::Instance, observer::Observer, services::Services},
+    state::{flows::sink_topic, rebuild::Role},
+};
 use client::Admin;
 use futures_util::FutureExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use running::{RunningQuery, TargetState};
-use sql_catalog::engine::{
-    KEEPS_HISTORIES, flows::sink_topic, is_exactly_once, rebuild::Role, streams_settings,
-};
+use sql_catalog::engine::{KEEPS_HISTORIES, is_exactly_once, streams_settings};
 use sql_plan::{catalogue::DeclaredTiming, plan::QueryPlan};
 use sql_runtime::{
     cluster::interface::BoxFuture,
     context::blocking::blocking,
-    registry::delete_subjects,
-    runtime::{
-        applications::{ApplicationHost, DEFAULT_SESSION_TIMEOUT, Instance},
-        observer::Observer,
-        services::Services,
-    },
+    runtime::applications::{ApplicationHost, DEFAULT_SESSION_TIMEOUT, QueryApplication},
+    subjects::delete_subjects,
 };
 use sql_topology::topology::Host;
 use std::{
@@ -239,11 +237,19 @@ impl ApplicationHost for Applications {
         &self.views
     }
 
-    fn instance(&self, query_id: &str) -> Option<Arc<Instance>> {
-        match self.phase(query_id)? {
-            Phase::Started(instance) => Some(instance),
-            Phase::Starting | Phase::Down => None,
-        }
+    fn query_application(&self, query_id: &str) -> Option<QueryApplication> {
+        let Phase::Started(instance) = self.phase(query_id)? else {
+            return None;
+        };
+
+        let sources = instance
+            .parts
+            .iter()
+            .flat_map(|part| &part.repartition_sources);
+        Some(QueryApplication {
+            id: instance.application_id.clone(),
+            repartition_topics: sources.map(|it| it.topic.to_string()).collect(),
+        })
     }
 
     fn wait_for_stopped_queries(&self) -> BoxFuture<'_, ()> {

@@ -5,7 +5,8 @@
 //! run the query alike, and it stays when servers or brokers are upgraded. `processing.guarantee`
 //! in the session or on the server always wins.
 use super::applications;
-use sql_catalog::engine::{NewTopic, Session, Topics, Write, find_setting, to_text};
+use crate::state::{KsqlEngine, Write};
+use sql_catalog::engine::{NewTopic, Session, Topics, find_setting, to_text};
 use sql_runtime::{
     cluster::{interface::ClusterError, kafka::await_brokers},
     context::{environment::Environment, shared_engine::SharedEngine},
@@ -35,7 +36,7 @@ impl Guarantees {
             return Ok(());
         };
         let engine = self.engine.current();
-        let guarantee = if engine.queries().any(|(running, _)| running == id) {
+        let guarantee = if engine.ksql().queries().any(|(running, _)| running == id) {
             // CREATE OR REPLACE continues a query.
             find_setting(&engine.settings_of(&id), KEY).map(str::to_owned)
         } else {

@@ -3,18 +3,20 @@
 //! It also runs persistent queries. A record is in all topics that queries make of it before the
 //! call returns that wrote it, so nobody has to wait for results.
 use super::applications::{Queries, QueryChange};
-use crate::runner::Runner;
+use crate::{
+    runner::Runner,
+    runtime::{failure_policy::FailurePolicy, observer::Observer},
+    state::aggregate_options,
+};
 use base::CollectOrdered;
 use parking_lot::{Mutex, MutexGuard};
-use sql_catalog::engine::{
-    Insertion, NewTopic, TopicInfo, Topics, aggregate_options, starts_at_latest,
-};
+use sql_catalog::engine::{Insertion, NewTopic, TopicInfo, Topics, starts_at_latest};
 use sql_plan::{functions::Functions, plan::QueryPlan};
 use sql_runtime::{
     cluster::interface::{
         BoxFuture, Cluster, ClusterError, READ_AHEAD, Read, Reader, Replay, StartAt, TopicRecord,
     },
-    runtime::{failure_policy::FailurePolicy, observer::Observer, outage::RegistryWait},
+    runtime::outage::RegistryWait,
 };
 use sql_topology::topology::{Host, Layout, laid_out};
 use std::{collections::BTreeMap, fmt, sync::Arc};

@@ -3,16 +3,18 @@
 //! A replacement keeps the owner if its author is an administrator or may act for that group.
 //! Otherwise it is new work, so that nobody runs a query with the rights of another.
 use super::applications::Queries;
+use crate::{
+    rights::required,
+    runtime::failure_policy::FailurePolicy,
+    state::{KsqlEngine, Write, flows::sink_topic},
+};
 use sql_catalog::engine::{
-    DEAD_LETTER_TOPIC, Ownership, Session, SinkOrigin, Write, find_setting, flows::sink_topic,
-    to_text,
+    DEAD_LETTER_TOPIC, Ownership, Session, SinkOrigin, find_setting, to_text,
 };
 use sql_plan::text::{QuerySelection, Statement};
 use sql_runtime::{
-    context::shared_engine::SharedEngine,
-    request::failure::Failure,
-    rights::{access::Access, required},
-    runtime::{applications::ApplicationHost, failure_policy::FailurePolicy},
+    context::shared_engine::SharedEngine, request::failure::Failure, rights::access::Access,
+    runtime::applications::ApplicationHost,
 };
 use std::sync::Arc;
 use web::{Denial, Judgement, Operation, Owner};
@@ -88,7 +90,7 @@ impl QueryOwners {
         };
 
         let engine = self.engine.current();
-        let present = engine.replaced_owner(write);
+        let present = engine.ksql().replaced_owner(write);
         if present.as_ref().map(Owner::principal) == Some(user.principal()) {
             // The new login can have other groups than the stored one.
             return Ok(caller);

@@ -1,9 +1,10 @@
 //! Applies [`ResultRetention`] to the streams that persistent queries write.
 use super::retention::CHECK_INTERVAL;
+use crate::state::{Write, flows::sink_topic};
 use client::Cluster;
 use sql_catalog::{
     catalog::sink::RETENTION,
-    engine::{RESULT_RETENTION, Write, find_setting, flows::sink_topic},
+    engine::{RESULT_RETENTION, find_setting},
 };
 use sql_plan::plan::{QueryPlan, Step};
 use sql_runtime::{

@@ -8,6 +8,7 @@
 //!
 //! A sink is trimmed only if the query has created it, and its owner may create it or delete its
 //! records.
+use crate::state::flows::sink_topic;
 use base::CollectOrdered;
 use client::{
     Admin, Error, TopicPartition,
@@ -17,7 +18,7 @@ use client::{
     },
     consumer::{End, Start},
 };
-use sql_catalog::engine::{SinkOrigin, flows::sink_topic};
+use sql_catalog::engine::SinkOrigin;
 use sql_plan::plan::Step;
 use sql_runtime::{cluster::kafka::committed_reader, rights::owner::OwnerRights};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

@@ -3,10 +3,9 @@
 //!
 //! The offsets are in its command. So the query has every record that is written after its
 //! statement has returned, however long the servers take to start it.
+use crate::state::{KsqlEngine, Write, rebuild::Offsets};
 use client::{TopicPartition, admin::OffsetSpec};
-use sql_catalog::engine::{
-    Engine, START_OFFSETS, Session, Write, rebuild::Offsets, starts_at_latest,
-};
+use sql_catalog::engine::{Engine, START_OFFSETS, Session, starts_at_latest};
 use sql_runtime::{
     cluster::{first_offsets::first_offsets, interface::ClusterError},
     context::environment::Environment,
@@ -29,7 +28,7 @@ pub(crate) async fn fix_start_offsets(
         None => (starts_at_latest(&engine.settings_for(session).0) == Some(true))
             .then_some(OffsetSpec::Latest),
     };
-    let fixed = if engine.queries().any(|(id, _)| id == query.query_id) {
+    let fixed = if engine.ksql().queries().any(|(id, _)| id == query.query_id) {
         // CREATE OR REPLACE continues a query, which may not have committed yet.
         engine.settings_of(&query.query_id).remove(START_OFFSETS)
     } else if let Some(start) = start {

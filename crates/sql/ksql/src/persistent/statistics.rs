@@ -4,21 +4,24 @@ use super::{
     applications::{Phase, Queries, prefix},
     status::ServiceStatus,
 };
+use crate::{
+    rights::checks::may_read_stores,
+    runtime::observer::Observer,
+    state::{
+        KsqlEngine, PartitionOffsets, QueryDescription, QueryOffsets, QuerySummary, Response,
+        SourceDescription, Statistic,
+    },
+};
 use base::ColdSort;
 use client::{
     Admin,
     admin::{OffsetSpec, OffsetsOf},
-};
-use sql_catalog::engine::{
-    PartitionOffsets, QueryDescription, QueryOffsets, QuerySummary, Response, SourceDescription,
-    Statistic,
 };
 use sql_runtime::{
     cluster::kafka::{offsets, partitions_of},
     context::{environment::Environment, shared_engine::SharedEngine},
     request::failure::Failure,
     rights::access::Access,
-    runtime::observer::Observer,
 };
 use sql_topology::topology::Tally;
 use std::{sync::Arc, time::Duration};
@@ -77,7 +80,7 @@ impl Statistics {
             let observer = self.queries.observer(id);
             let is_owner_refusal = observer.is_some_and(|it| it.is_owner_refusal(error));
 
-            if !is_owner_refusal && !access.may_read_stores(id).await? {
+            if !is_owner_refusal && !may_read_stores(access, id).await? {
                 "[hidden]; the reason needs Read on the sources of the query".clone_into(error);
             }
         }
@@ -144,7 +147,7 @@ impl Statistics {
     /// Returns how far a query has committed in its sources and repartition topics.
     async fn offsets_of(&self, id: &str) -> Result<Option<QueryOffsets>, client::Error> {
         let engine = self.engine.current();
-        let query = engine.queries().find(|(known, _)| *known == id);
+        let query = engine.ksql().queries().find(|(known, _)| *known == id);
         let (Some((_, query)), Some(client)) = (query, self.environment.cluster.client()) else {
             return Ok(None);
         };

@@ -3,6 +3,7 @@
 mod queries;
 
 use super::{applications::Queries, peers::Peers};
+use crate::runtime::{instance::Instance, services::Services};
 use client::protocol::release::OWN_LEVEL;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -10,11 +11,7 @@ use serde_json::{Map, Value, json};
 use sql_runtime::{
     context::{environment::Environment, shared_engine::SharedEngine},
     rights::{access::Access, credentials::PeerCredentials},
-    runtime::{
-        applications::{ApplicationHost, Instance},
-        member::ServiceMember,
-        services::Services,
-    },
+    runtime::{applications::ApplicationHost, member::ServiceMember},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

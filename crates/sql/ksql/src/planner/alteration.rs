@@ -2,12 +2,13 @@
 mod new_topic;
 
 use super::{KsqlPlanner, Result, topics};
-use sql_catalog::engine::{
-    CommandId, PersistentQuery, Session, StatementError, Topics, Write,
+use crate::state::{
+    KsqlEngine, PersistentQuery, StatementError, Write,
     alteration::ACCEPTED_UNTIL,
     rebuild::{Handover, Request},
-    rebuilt_id, settings, to_text,
+    rebuilt_id,
 };
+use sql_catalog::engine::{CommandId, Session, Topics, settings, to_text};
 use sql_plan::{
     eval::parse_timestamp,
     plan::{DdlCommand, Plan, Step},
@@ -27,7 +28,7 @@ impl KsqlPlanner<'_> {
         topics: &Topics,
         now_ms: i64,
     ) -> std::result::Result<Write, StatementError> {
-        let id = self.engine.altered_id(alteration);
+        let id = self.engine.ksql().altered_id(alteration);
         self.engine
             .chosen(&QuerySelection::Id(id.clone()))
             .map_err(StatementError::NotFound)?;
@@ -40,10 +41,11 @@ impl KsqlPlanner<'_> {
 
         match &alteration.action {
             Alteration::AcceptLoss => write.command.store(ACCEPTED_UNTIL, now_ms.to_string()),
-            Alteration::CancelRebuild => self.engine.check_cancel(&id)?,
+            Alteration::CancelRebuild => self.engine.ksql().check_cancel(&id)?,
             Alteration::Rebuild(clause) => {
                 let old = self
                     .engine
+                    .ksql()
                     .query(&id)
                     .expect("`chosen` has found the query");
                 self.plan_rebuild(old, clause, session, topics, &mut write)?;
@@ -60,13 +62,13 @@ impl KsqlPlanner<'_> {
         topics: &Topics,
         write: &mut Write,
     ) -> std::result::Result<(), StatementError> {
-        if !self.engine.can_rebuild {
+        if !self.engine.ksql().can_rebuild {
             return Err(Error::new(
                 "A rebuild needs a server with a command topic on a Kafka cluster.",
             )
             .into());
         }
-        self.engine.check_no_rebuild(&old.plan.query_id)?;
+        self.engine.ksql().check_no_rebuild(&old.plan.query_id)?;
         let from_ms = clause.from.as_deref().map(start_time).transpose()?;
 
         // The query keeps its settings, unless this session has others.
@@ -85,17 +87,23 @@ impl KsqlPlanner<'_> {
         let parsed = self.rewritten(old, clause, topics)?;
         let planned = self
             .engine
+            .ksql()
             .with_event_times(&self.engine.settings_for(&session), &|planner| {
-                planner.rebuild(&parsed, self.engine.next_number())
+                planner.rebuild(&parsed, self.engine.ksql().next_number())
             });
         let mut plan = planned?.ok_or_else(|| Error::new("the statement starts no query"))?;
         if let Some(query) = &mut plan.query_plan {
-            query.query_id = rebuilt_id(&query.query_id, self.engine.next_number());
+            query.query_id = rebuilt_id(&query.query_id, self.engine.ksql().next_number());
         }
         self.complete(&mut plan)?;
         self.check_no_cycle(&plan)?;
-        self.engine.check_beside_rebuilds(&plan)?;
-        write.creates = topics::needed(&parsed.statement, &plan, self.engine.catalogue(), topics)?;
+        self.engine.ksql().check_beside_rebuilds(&plan)?;
+        write.creates = topics::needed(
+            &parsed.statement,
+            &plan,
+            self.engine.ksql().catalogue(),
+            topics,
+        )?;
 
         let advise =
             |error: Error| error.advise(&self.steps_to_new_topic(&old.plan, clause, topics));
@@ -105,6 +113,7 @@ impl KsqlPlanner<'_> {
             .engine
             .command(&write.command.statement, &session, Some(plan));
         self.engine
+            .ksql()
             .note_current_tables(&parsed.statement, &mut write.command);
         write.command.set_rebuild_request(&Request {
             replaces: old.plan.query_id.clone(),
@@ -127,6 +136,7 @@ impl KsqlPlanner<'_> {
         let mut parsed = text::parse(&old.statement)?.pop().ok_or_else(no_query)?;
         let sink = self
             .engine
+            .ksql()
             .catalogue()
             .source(&old.plan.sink)
             .ok_or_else(no_query)?;
@@ -178,7 +188,7 @@ impl KsqlPlanner<'_> {
         let mut next: Vec<&String> = query.sources.iter().collect();
         while let Some(name) = next.pop() {
             if upstream.insert(name) {
-                let writers = self.engine.plans().filter(|plan| plan.sink == *name);
+                let writers = self.engine.ksql().plans().filter(|plan| plan.sink == *name);
                 next.extend(writers.flat_map(|plan| &plan.sources));
             }
         }
@@ -197,12 +207,16 @@ impl KsqlPlanner<'_> {
         let Step::TableSink(own) = &old.plan.physical_plan else {
             return None;
         };
-        let other = self.engine.plans().find(|plan| match &plan.physical_plan {
-            Step::StreamSink(sink) | Step::TableSink(sink) => {
-                sink.topic_name == own.topic_name && plan.query_id != old.plan.query_id
-            }
-            _ => false,
-        })?;
+        let other = self
+            .engine
+            .ksql()
+            .plans()
+            .find(|plan| match &plan.physical_plan {
+                Step::StreamSink(sink) | Step::TableSink(sink) => {
+                    sink.topic_name == own.topic_name && plan.query_id != old.plan.query_id
+                }
+                _ => false,
+            })?;
         Some(format!("that would delete the rows of {}", other.query_id))
     }
 
@@ -218,11 +232,11 @@ impl KsqlPlanner<'_> {
             .ddl_command
             .as_ref()
             .and_then(DdlCommand::created_source);
-        let (Some(was), Some(new)) = (self.engine.catalogue().source(name), new) else {
+        let (Some(was), Some(new)) = (self.engine.ksql().catalogue().source(name), new) else {
             // The stream of an INSERT INTO may have moved to a topic that lacks its history.
             let handover = match (
                 &old.plan.physical_plan,
-                self.engine.catalogue().source(name),
+                self.engine.ksql().catalogue().source(name),
             ) {
                 (Step::StreamSink(was), Some(is)) if was.topic_name != is.topic => {
                     Handover::NewTopic
@@ -264,7 +278,7 @@ impl KsqlPlanner<'_> {
 
     /// Says why the other queries of a headless server's file keep this one from taking over.
     pub(crate) fn obstacle_in_file(&self, id: &str, handover: Handover) -> Option<String> {
-        let query = self.engine.query(id)?;
+        let query = self.engine.ksql().query(id)?;
         if handover != Handover::NewTopic {
             return self.shared_table(query);
         }

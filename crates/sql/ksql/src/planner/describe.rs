@@ -1,10 +1,14 @@
 //! Computes the results of SHOW, DESCRIBE and EXPLAIN.
 use super::{KsqlPlanner, table_listing::listed_table};
+use crate::state::{
+    ExternalRequest, KsqlEngine, Outcome, PersistentQuery, PropertyValue, QueryDescription,
+    QueryState, QueryStatus, QuerySummary, Response, SourceDescription, StatementError,
+    describe_function, list_functions,
+};
 use base::CollectOrdered;
 use schema::registry::Memory;
 use sql_catalog::engine::{
-    ExternalRequest, Outcome, PersistentQuery, PropertyValue, QueryDescription, QueryState,
-    QueryStatus, QuerySummary, Response, Session, SourceDescription, StatementError, Topics,
+    Session, Topics,
     settings::{SETTINGS, is_public},
     to_json_map,
 };
@@ -35,6 +39,7 @@ impl KsqlPlanner<'_> {
             Listing::Tables { extended } => sources(SourceKind::Table, extended),
             Listing::Queries { extended: true } => Response::QueryDescriptions(
                 self.engine
+                    .ksql()
                     .queries()
                     .map(|(_, it)| self.describe_query(it))
                     .collect(),
@@ -47,9 +52,10 @@ impl KsqlPlanner<'_> {
                 Response::Topics { topics, extended }
             }
             Listing::Properties => Response::Properties(self.list_properties(session)),
-            Listing::Functions => self.engine.list_functions(),
+            Listing::Functions => list_functions(self.engine),
             Listing::Types => Response::Types(
                 self.engine
+                    .ksql()
                     .catalogue()
                     .types()
                     .map(|(name, kind)| (name.to_owned(), kind.clone()))
@@ -67,12 +73,10 @@ impl KsqlPlanner<'_> {
     pub(super) fn describe(&self, description: &Description, topics: &Topics) -> Result<Outcome> {
         Ok(Outcome::Response(match description {
             Description::Source { name, .. }
-                if let Some(query) = self.engine.catalogue().view(name) =>
+                if let Some(query) = self.engine.ksql().catalogue().view(name) =>
             {
-                let plan = self
-                    .engine
-                    .planner(self.engine.server_settings())
-                    .view(query)?;
+                let settings = self.engine.settings_for(&Session::default());
+                let plan = self.engine.ksql().planner(&settings).view(query)?;
                 let text = format!("CREATE VIEW {} AS {query};", quoted_if_needed(name));
                 Response::QueryDescription(Box::new(explanation(
                     text,
@@ -82,20 +86,19 @@ impl KsqlPlanner<'_> {
                 )))
             }
             Description::Source { name, extended } => {
-                let Some(source) = self.engine.catalogue().source(name) else {
+                let Some(source) = self.engine.ksql().catalogue().source(name) else {
                     let message = format!("Could not find STREAM/TABLE '{name}' in the Metastore");
                     return Err(StatementError::NotFound(
-                        Error::new(message).hint(self.engine.catalogue().near(name)),
+                        Error::new(message).hint(self.engine.ksql().catalogue().near(name)),
                     ));
                 };
                 Response::SourceDescription(self.describe_source(source, *extended, topics))
             }
             Description::Streams { .. } => self.describe_sources(SourceKind::Stream, topics),
             Description::Tables { .. } => self.describe_sources(SourceKind::Table, topics),
-            Description::Function(name) => self
-                .engine
-                .describe_function(name)
-                .map_err(StatementError::NotFound)?,
+            Description::Function(name) => {
+                describe_function(self.engine, name).map_err(StatementError::NotFound)?
+            }
             Description::Connector(_) => {
                 let statement = Box::new(Statement::Describe(description.clone()));
                 return Ok(Outcome::External(ExternalRequest::Connect(statement)));
@@ -104,8 +107,8 @@ impl KsqlPlanner<'_> {
     }
 
     pub(super) fn explain_query(&self, id: &str) -> Result<Response> {
-        let Some(query) = self.engine.query(self.engine.present_id(id)) else {
-            let near = nearest(id, self.engine.queries().map(|(id, _)| id));
+        let Some(query) = self.engine.ksql().query(self.engine.ksql().present_id(id)) else {
+            let near = nearest(id, self.engine.ksql().queries().map(|(id, _)| id));
             let message = format!(
                 "Query with id:{id} does not exist, use SHOW QUERIES to view the full set of queries."
             );
@@ -124,7 +127,7 @@ impl KsqlPlanner<'_> {
         session: &Session,
     ) -> Result<Response> {
         let settings = self.engine.settings_for(session);
-        let planner = self.engine.planner(&settings);
+        let planner = self.engine.ksql().planner(&settings);
         let functions = Functions::built_in();
         let (schema, sources, sink, step, topology) = match statement {
             Statement::Query(query) => {
@@ -169,17 +172,22 @@ impl KsqlPlanner<'_> {
     }
 
     fn list_queries(&self) -> Vec<QuerySummary> {
-        let failed = self.engine.broken().map(|(id, command)| QuerySummary {
-            id: id.to_owned(),
-            statement: command.statement.clone(),
-            owner: None,
-            sink: None,
-            sink_topic: None,
-            state: QueryState::Error,
-            status: QueryStatus::default(),
-            error: Some(command.reason.clone()),
-        });
+        let failed = self
+            .engine
+            .ksql()
+            .broken()
+            .map(|(id, command)| QuerySummary {
+                id: id.to_owned(),
+                statement: command.statement.clone(),
+                owner: None,
+                sink: None,
+                sink_topic: None,
+                state: QueryState::Error,
+                status: QueryStatus::default(),
+                error: Some(command.reason.clone()),
+            });
         self.engine
+            .ksql()
             .queries()
             .map(|(_, query)| self.summarize(query))
             .chain(failed)
@@ -190,21 +198,22 @@ impl KsqlPlanner<'_> {
         QuerySummary {
             id: query.plan.query_id.clone(),
             statement: query.statement.clone(),
-            owner: self.engine.owner_of(&query.plan.query_id),
+            owner: self.engine.ksql().owner_of(&query.plan.query_id),
             sink: Some(query.plan.sink.clone()),
             sink_topic: self
                 .engine
+                .ksql()
                 .catalogue()
                 .source(&query.plan.sink)
                 .map(|source| source.topic.clone()),
             state: query.state,
-            status: self.engine.known_status(&query.plan.query_id),
+            status: self.engine.ksql().known_status(&query.plan.query_id),
             error: query.error.clone(),
         }
     }
 
     fn describe_query(&self, query: &PersistentQuery) -> QueryDescription {
-        let sink = self.engine.catalogue().source(&query.plan.sink);
+        let sink = self.engine.ksql().catalogue().source(&query.plan.sink);
         let topology = topology(
             &query.plan.physical_plan,
             Functions::built_in(),
@@ -213,7 +222,7 @@ impl KsqlPlanner<'_> {
         QueryDescription {
             id: query.plan.query_id.clone(),
             statement: query.statement.clone(),
-            owner: self.engine.owner_of(&query.plan.query_id),
+            owner: self.engine.ksql().owner_of(&query.plan.query_id),
             window: sink.and_then(|sink| sink.window),
             schema: sink.map(|sink| sink.schema.clone()),
             sources: query.plan.sources.clone(),
@@ -223,7 +232,7 @@ impl KsqlPlanner<'_> {
             execution_plan: execution_plan(&query.plan.physical_plan),
             properties: query.properties.clone(),
             state: Some(query.state),
-            status: self.engine.known_status(&query.plan.query_id),
+            status: self.engine.ksql().known_status(&query.plan.query_id),
             notices: Vec::new(),
             error: query.error.clone(),
         }
@@ -239,6 +248,7 @@ impl KsqlPlanner<'_> {
             .filter_map(|it| listed_table(it));
         let all = self
             .engine
+            .ksql()
             .catalogue()
             .sources()
             .cloned()
@@ -266,11 +276,13 @@ impl KsqlPlanner<'_> {
     ) -> SourceDescription {
         let readers = self
             .engine
+            .ksql()
             .queries()
             .map(|(_, query)| query)
             .filter(|query| query.plan.sources.contains(&source.name));
         let writers = self
             .engine
+            .ksql()
             .queries()
             .map(|(_, query)| query)
             .filter(|query| query.plan.sink == source.name);
@@ -278,6 +290,7 @@ impl KsqlPlanner<'_> {
             source: Arc::clone(source),
             statement: self
                 .engine
+                .ksql()
                 .statement_of(&source.name)
                 .map(str::to_owned)
                 .unwrap_or_default(),
@@ -295,7 +308,6 @@ impl KsqlPlanner<'_> {
         let given = self
             .engine
             .server_settings()
-            .0
             .keys()
             .chain(session.properties.keys())
             .map(String::as_str);

@@ -2,8 +2,9 @@
 mod keys;
 
 use super::Result;
+use crate::state::conversion::fitted;
 use schema::{data::Value, registry::Registry};
-use sql_catalog::engine::{Insertion, conversion::fitted};
+use sql_catalog::engine::Insertion;
 use sql_plan::{
     catalogue::Source,
     eval::{RowError, Scope, Scratch, compile, printed},

@@ -15,7 +15,7 @@ const MAX_RECORD_BYTES: i64 = 2 << 30;
 impl KsqlPlanner<'_> {
     /// Refuses hopping windows of which one record changes more than fit into the budget. No commit divides a record.
     pub(crate) fn check_memory(&self, plan: &Step) -> Result<()> {
-        let budget = find_setting(&self.engine.server_settings().0, BUDGET)
+        let budget = find_setting(self.engine.server_settings(), BUDGET)
             .and_then(|it| it.parse().ok())
             .unwrap_or(MAX_RECORD_BYTES);
         for step in plan.steps() {

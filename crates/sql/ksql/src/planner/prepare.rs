@@ -1,16 +1,19 @@
 //! Validates a statement, and decides what it does.
 use super::{KsqlPlanner, insert::insertions_with, topics};
-use config::policy::Notice;
-use sql_catalog::engine::{
-    CommandId, ExternalRequest, Origin, Outcome, Response, Session, StatementError, Topics, Write,
-    settings,
+use crate::{
+    registry::{check_schema_ids, note_reader_schemas, with_columns},
+    state::{
+        ExternalRequest, KsqlEngine, Outcome, Response, StatementError, Write,
+        check_beside_objects, prepare_function,
+    },
 };
+use config::policy::Notice;
+use sql_catalog::engine::{CommandId, Origin, Session, Topics, settings};
 use sql_plan::{
     eval::Scratch,
     plan::{DdlCommand, Plan, upgraded},
     text::{CreateAs, CreateSource, Error, ParsedStatement, QuerySelection, Statement, quoted},
 };
-use sql_runtime::registry::{check_schema_ids, note_reader_schemas, with_columns};
 
 impl KsqlPlanner<'_> {
     /// Validates a statement, and decides what it does. Only the session changes. `now_ms` is the time for rows that are inserted without one.
@@ -23,7 +26,7 @@ impl KsqlPlanner<'_> {
     ) -> std::result::Result<Outcome, StatementError> {
         let outcome = self.decide(parsed, session, topics, now_ms)?;
         if let Outcome::Write(write) = &outcome {
-            self.engine.check_beside_objects(&write.command)?;
+            check_beside_objects(self.engine, &write.command)?;
         }
         Ok(outcome)
     }
@@ -36,7 +39,7 @@ impl KsqlPlanner<'_> {
         now_ms: i64,
     ) -> std::result::Result<Outcome, StatementError> {
         let inferred;
-        let parsed = match self.engine.registry() {
+        let parsed = match self.engine.ksql().registry() {
             None => parsed,
             Some(registry) => {
                 inferred = with_columns(parsed, &self.engine.settings_for(session), registry)?;
@@ -56,7 +59,7 @@ impl KsqlPlanner<'_> {
         };
 
         if parsed.statement.as_function_text().is_some() {
-            return Ok(self.engine.prepare_function(text, session)?);
+            return Ok(prepare_function(self.engine, text, session)?);
         }
         if let Some(statement) = parsed.statement.as_view() {
             return Ok(self.prepare_view(&statement, text, session)?);
@@ -83,7 +86,7 @@ impl KsqlPlanner<'_> {
             Statement::ExplainQuery(id) => self.explain_query(id).map(Outcome::Response),
             Statement::Terminate(selection) => {
                 let is_broken =
-                    matches!(selection, QuerySelection::Id(id) if self.engine.is_broken(id));
+                    matches!(selection, QuerySelection::Id(id) if self.engine.ksql().is_broken(id));
                 if !is_broken {
                     self.engine
                         .chosen(selection)
@@ -108,7 +111,7 @@ impl KsqlPlanner<'_> {
                 match self
                     .engine
                     .review(Origin::AlterSystem, &setting)
-                    .map_err(StatementError::Setting)?
+                    .map_err(|it| StatementError::Setting(it.into()))?
                     .first()
                 {
                     Some(notice) => Ok(Outcome::Response(Response::Warning(notice.to_string()))),
@@ -120,7 +123,7 @@ impl KsqlPlanner<'_> {
                 let notices = self
                     .engine
                     .review(Origin::Session, &setting)
-                    .map_err(StatementError::Setting)?;
+                    .map_err(|it| StatementError::Setting(it.into()))?;
                 settings::override_with(&mut session.properties, &setting);
                 let warning =
                     |notice: &Notice| Outcome::Response(Response::Warning(notice.to_string()));
@@ -151,16 +154,16 @@ impl KsqlPlanner<'_> {
             Statement::InsertValues(insert) => {
                 self.engine.check_inserts()?;
                 let settings = self.engine.settings_for(session);
-                self.engine.planner(&settings).plan(parsed, 0)?;
-                let source = self.engine.catalogue().source(&insert.target);
+                self.engine.ksql().planner(&settings).plan(parsed, 0)?;
+                let source = self.engine.ksql().catalogue().source(&insert.target);
                 let source = source.ok_or_else(|| Error::new("the source does not exist"))?;
-                let scratch = Scratch::new(now_ms, self.engine.take_seed());
+                let scratch = Scratch::new(now_ms, self.engine.ksql().take_seed());
                 let records = insertions_with(
                     source,
                     insert,
-                    self.engine.functions(),
+                    self.engine.ksql().functions(),
                     scratch,
-                    self.engine.registry(),
+                    self.engine.ksql().registry(),
                 )?;
                 Ok(records
                     .try_into()
@@ -221,6 +224,7 @@ impl KsqlPlanner<'_> {
         };
         let writers: Vec<_> = self
             .engine
+            .ksql()
             .queries()
             .filter(|(_, it)| it.plan.sink == query.sink)
             .collect();
@@ -246,14 +250,14 @@ impl KsqlPlanner<'_> {
 
     /// Checks what the planner cannot, and adds the schemas by which fields are found.
     pub(super) fn complete(&self, plan: &mut Plan) -> Result<(), StatementError> {
-        let Some(registry) = self.engine.registry() else {
+        let Some(registry) = self.engine.ksql().registry() else {
             return check_formats(plan);
         };
         check_schema_ids(plan, registry)?;
 
         match note_reader_schemas(plan, &**registry) {
             // A headless server must go on with the queries that it has, also during an outage.
-            Err(error) if self.engine.is_headless => {
+            Err(error) if self.engine.ksql().is_headless => {
                 tracing::warn!("fields are found only by their names: {error}");
                 Ok(())
             }
@@ -271,23 +275,23 @@ impl KsqlPlanner<'_> {
         let statement = &parsed.statement;
         let text = parsed.text.as_str();
         let settings = self.engine.settings_for(session);
-        let planned = self.engine.with_event_times(&settings, &|planner| {
-            planner.plan(parsed, self.engine.next_number())
+        let planned = self.engine.ksql().with_event_times(&settings, &|planner| {
+            planner.plan(parsed, self.engine.ksql().next_number())
         });
         let Some(mut plan) = planned? else {
             return Ok(Outcome::Response(Response::Warning(unchanged(statement))));
         };
 
-        self.engine.check_beside_rebuilds(&plan)?;
+        self.engine.ksql().check_beside_rebuilds(&plan)?;
         self.replace_query(&mut plan)?;
         if let Some(query) = &mut plan.query_plan {
             // The offsets of a QUERY_ID are those of its last rebuild.
-            query.query_id = self.engine.present_id(&query.query_id).to_owned();
+            query.query_id = self.engine.ksql().present_id(&query.query_id).to_owned();
         }
         if let (Some(query), Statement::InsertInto { .. }) = (&plan.query_plan, statement)
             // A headless server has yet to give the query the id of its earlier runs.
-            && !(self.engine.is_headless && query.query_id.starts_with("INSERTQUERY_"))
-            && self.engine.has_query(&query.query_id)
+            && !(self.engine.ksql().is_headless && query.query_id.starts_with("INSERTQUERY_"))
+            && self.engine.ksql().has_query(&query.query_id)
         {
             return Err(StatementError::QueryIdInUse(query.query_id.clone()));
         }
@@ -296,8 +300,8 @@ impl KsqlPlanner<'_> {
             .engine
             .number(&Session::default(), "ksql.query.persistent.active.limit");
         if let (Some(query), Some(limit)) = (&plan.query_plan, limit)
-            && !self.engine.has_query(&query.query_id)
-            && self.engine.queries().count() + self.engine.objects().running_views().count()
+            && !self.engine.ksql().has_query(&query.query_id)
+            && self.engine.ksql().queries().count() + self.engine.objects().running_views().count()
                 >= limit
         {
             return Err(StatementError::TooManyQueries(limit));
@@ -314,14 +318,14 @@ impl KsqlPlanner<'_> {
             return Err(Error::new("Query ID 'CLUSTER' cannot be used.").into());
         }
 
-        let creates = topics::needed(statement, &plan, self.engine.catalogue(), topics)?;
+        let creates = topics::needed(statement, &plan, self.engine.ksql().catalogue(), topics)?;
         let deletes = match statement {
             Statement::DropSource {
                 delete_topic: true,
                 name,
                 ..
             } => {
-                let source = self.engine.catalogue().source(name);
+                let source = self.engine.ksql().catalogue().source(name);
                 if source.is_some_and(|source| source.read_only) {
                     return Err(StatementError::ReadOnlySource(name.clone()));
                 }
@@ -329,6 +333,7 @@ impl KsqlPlanner<'_> {
                 let topic = source.map(|source| source.topic.clone());
                 let sharing = self
                     .engine
+                    .ksql()
                     .catalogue()
                     .sources()
                     .filter(|it| it.name != *name && Some(&it.topic) == topic.as_ref());
@@ -348,7 +353,9 @@ impl KsqlPlanner<'_> {
 
         let id = command_id(&plan);
         let mut command = self.engine.command(text, session, Some(plan));
-        self.engine.note_current_tables(statement, &mut command);
+        self.engine
+            .ksql()
+            .note_current_tables(statement, &mut command);
         Ok(Outcome::Write(Box::new(Write {
             id,
             command,

@@ -1,8 +1,9 @@
 //! The rules for pull queries.
 
 use super::{KsqlPlanner, Result};
+use crate::state::{KsqlEngine, LookupKey, conversion::fitted, is_column};
 use schema::data::Value;
-use sql_catalog::engine::{Engine, LookupKey, Session, conversion::fitted, is_column};
+use sql_catalog::engine::{Engine, Session};
 use sql_plan::{
     catalogue::{Format, Schema, Source},
     eval::{Scope, Scratch, compile},
@@ -39,7 +40,7 @@ pub(super) fn check(engine: &Engine, query: &Query, session: &Session) -> Result
 
     // The planner tells that a source is unknown.
     let names = std::iter::once(&query.from).chain(query.joins.iter().map(|join| &join.right));
-    let mut sources = names.filter_map(|relation| engine.catalogue().source(&relation.name));
+    let mut sources = names.filter_map(|relation| engine.ksql().catalogue().source(&relation.name));
     sources.try_for_each(|source| check_source(query, source, &is_enabled))
 }
 

@@ -1,6 +1,7 @@
 //! Plans push queries and pull queries.
 use super::{KsqlPlanner, pull};
-use sql_catalog::engine::{Refusal, Scope, Selection, Session, starts_at_latest};
+use crate::state::{KsqlEngine, Refusal, Scope, Selection};
+use sql_catalog::engine::{Session, starts_at_latest};
 use sql_plan::{
     catalogue::Source,
     plan::Reads,
@@ -16,7 +17,7 @@ impl KsqlPlanner<'_> {
     ) -> std::result::Result<Selection, Refusal> {
         let mut selection = self.select_without_key(query, session)?;
         if selection.scope != Scope::Changes && query.joins.is_empty() && query.window.is_none() {
-            let source = self.engine.catalogue().source(&query.from.name);
+            let source = self.engine.ksql().catalogue().source(&query.from.name);
             selection.key = source
                 .zip(query.filter.as_ref())
                 .and_then(|(source, filter)| pull::lookup_key(filter, source));
@@ -36,7 +37,7 @@ impl KsqlPlanner<'_> {
             names_statement: is_pull,
         };
         let settings = self.engine.settings_for(session);
-        let planner = self.engine.planner(&settings);
+        let planner = self.engine.ksql().planner(&settings);
         let limit = limit_of(query).map_err(refused)?;
 
         if !is_pull {
@@ -54,6 +55,7 @@ impl KsqlPlanner<'_> {
             };
             let is_derived = self
                 .engine
+                .ksql()
                 .catalogue()
                 .source(&query.from.name)
                 .is_some_and(|it| it.derived && starts_now(it));
@@ -72,6 +74,7 @@ impl KsqlPlanner<'_> {
         // Joins and windows need the history of a table.
         let source = self
             .engine
+            .ksql()
             .catalogue()
             .source(&query.from.name)
             .filter(|_| query.joins.is_empty() && query.window.is_none());

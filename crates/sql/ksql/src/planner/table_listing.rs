@@ -1,7 +1,8 @@
 //! Shows a stored table in the lists of ksqlDB's dialect, which cannot read it.
 use super::KsqlPlanner;
+use crate::state::Response;
 use postgres_wire::PUBLIC;
-use sql_catalog::{catalog::relation::Relation, engine::Response};
+use sql_catalog::catalog::relation::Relation;
 use sql_plan::{
     catalogue::{Format, FormatInfo, Formats, Schema, Source},
     postgres::KsqlType,

@@ -1,7 +1,7 @@
 mod changes;
 
 use super::{KsqlPlanner, row_from_json, with_clause_notices};
-use crate::entities::entity;
+use crate::{entities::entity, state::*};
 use serde_json::Value;
 use sql_catalog::engine::*;
 use sql_plan::text::{Statement, parse};
@@ -9,12 +9,23 @@ use sql_plan::text::{Statement, parse};
 const TOPICS: [&str; 2] = ["orders", "users"];
 
 /// An engine with its command topic, as one server has it.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 struct Server {
     engine: Engine,
     session: Session,
     log: Vec<(Vec<u8>, Vec<u8>)>,
     actions: Vec<Action>,
+}
+
+impl Default for Server {
+    fn default() -> Self {
+        Self {
+            engine: new_engine(Default::default()),
+            session: Session::default(),
+            log: Vec::new(),
+            actions: Vec::new(),
+        }
+    }
 }
 
 fn topics() -> Topics {
@@ -58,7 +69,7 @@ impl Server {
     fn receive(&mut self, key: Vec<u8>, value: Vec<u8>) {
         let offset = self.log.len() as i64;
         self.actions
-            .extend(self.engine.apply(offset, Some(&key), Some(&value)));
+            .extend(self.engine.apply_record(offset, Some(&key), Some(&value)));
         self.log.push((key, value));
     }
 
@@ -78,7 +89,7 @@ impl Server {
     }
 
     fn ids(&self) -> Vec<&str> {
-        self.engine.queries().map(|(id, _)| id).collect()
+        self.engine.ksql().queries().map(|(id, _)| id).collect()
     }
 }
 
@@ -100,7 +111,7 @@ fn the_numbers_of_queries_skip_those_that_another_server_took_from_offsets() {
         let value = String::from_utf8_lossy(value).replace("CSAS_B_1", "CSAS_B_3");
         replayed
             .engine
-            .apply(offset, Some(key), Some(value.as_bytes()));
+            .apply_record(offset, Some(key), Some(value.as_bytes()));
     }
     assert_eq!(
         replayed.ok("CREATE STREAM c AS SELECT * FROM a;")["queryId"],
@@ -123,7 +134,7 @@ fn a_query_starts_and_ends_with_its_source() {
         server.actions.last(),
         Some(&Action::Stop("CSAS_BIG_1".to_owned()))
     );
-    assert_eq!(server.engine.catalogue().sources().count(), 0);
+    assert_eq!(server.engine.ksql().catalogue().sources().count(), 0);
 }
 
 #[test]
@@ -162,8 +173,8 @@ fn a_bad_command_harms_only_itself() {
     for value in unreadable {
         server.receive(b"\"a/b/c\"".to_vec(), value.into_bytes());
     }
-    assert_eq!(server.engine.apply(99, None, None), []);
-    assert_eq!(server.engine.broken().count(), 6);
+    assert_eq!(server.engine.apply_record(99, None, None), []);
+    assert_eq!(server.engine.ksql().broken().count(), 6);
 
     let status =
         server.ok("CREATE TABLE t AS SELECT city, COUNT(*) AS n FROM orders GROUP BY city;");
@@ -171,7 +182,7 @@ fn a_bad_command_harms_only_itself() {
     let listed = server.ok("LIST QUERIES;");
     assert_eq!(listed["queries"].as_array().unwrap().len(), 7);
     server.ok("TERMINATE COMMAND_2;");
-    assert_eq!(server.engine.broken().count(), 5);
+    assert_eq!(server.engine.ksql().broken().count(), 5);
 }
 
 #[test]
@@ -182,7 +193,7 @@ fn the_loser_of_a_race_changes_nothing() {
     server.receive(key, value);
     let id = CommandId("stream/`ORDERS`/create".to_owned());
     assert_eq!(server.engine.status(&id).unwrap().status, Progress::Error);
-    assert_eq!(server.engine.catalogue().sources().count(), 1);
+    assert_eq!(server.engine.ksql().catalogue().sources().count(), 1);
 }
 
 #[test]
@@ -281,7 +292,7 @@ fn nobody_sees_the_servers_passwords() {
 
     let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let mut server = Server {
-        engine: Engine::new(settings.into()),
+        engine: new_engine(settings.into()),
         ..Server::default()
     };
     let shown = server.ok("SHOW PROPERTIES;").to_string();
@@ -368,7 +379,7 @@ fn inserts_at_the_same_time_get_different_uuids() {
 #[test]
 fn rows_of_json_become_records() {
     let server = server();
-    let source = server.engine.catalogue().source("ORDERS").unwrap();
+    let source = server.engine.ksql().catalogue().source("ORDERS").unwrap();
     let row = |text| row_from_json(source, text, 7, None).map_err(|error| error.to_string());
     let found = row(r#"{"id": 1, "City": "Bern", "ROWTIME": 9}"#).unwrap();
     assert_eq!((found.timestamp, found.key.unwrap()), (9, vec![0, 0, 0, 1]));
@@ -513,7 +524,7 @@ fn a_query_for_one_key_needs_no_other_records() {
 
 fn server_with(name: &str, value: &str) -> Server {
     let mut server = Server {
-        engine: Engine::new([(name.to_owned(), value.to_owned())].into()),
+        engine: new_engine([(name.to_owned(), value.to_owned())].into()),
         ..Server::default()
     };
     server.ok(ORDERS);
@@ -631,7 +642,7 @@ fn commands_from_before_settings_were_reviewed_run_as_they_did() {
         server.engine.check_inserts(),
         Err(StatementError::InsertsDisabled)
     );
-    assert_eq!(server.engine.broken().count(), 0);
+    assert_eq!(server.engine.ksql().broken().count(), 0);
 }
 
 #[test]
@@ -683,7 +694,7 @@ fn keys_of_data_format_2_keep_their_bytes() {
     let registry: std::sync::Arc<dyn schema::registry::Registry> =
         std::sync::Arc::new(schema::registry::Memory::default());
     let key = |server: &Server, name: &str| {
-        let source = server.engine.catalogue().source(name).unwrap();
+        let source = server.engine.ksql().catalogue().source(name).unwrap();
         let field = |it: &sql_plan::text::Column| sql_plan::text::Field {
             name: it.name.clone(),
             kind: it.kind.clone(),
@@ -716,7 +727,7 @@ fn keys_of_data_format_2_keep_their_bytes() {
 
     for (format, earlier, today) in cases {
         let mut new = Server {
-            engine: Engine::default().with_registry(Some(registry.clone())),
+            engine: new_engine(Default::default()).with_registry(Some(registry.clone())),
             ..Server::default()
         };
         let mut old = new.clone();
@@ -733,7 +744,8 @@ fn keys_of_data_format_2_keep_their_bytes() {
 
         assert_eq!([key(&new, "A"), key(&new, "B")], [today, today]);
         assert_eq!([key(&old, "A"), key(&old, "B")], [earlier, earlier]);
-        let plan = serde_json::to_string(&*old.engine.queries().next().unwrap().1.plan).unwrap();
+        let plan =
+            serde_json::to_string(&*old.engine.ksql().queries().next().unwrap().1.plan).unwrap();
         assert_eq!(
             plan.matches(sql_plan::catalogue::EARLIER_ENCODING).count(),
             2,

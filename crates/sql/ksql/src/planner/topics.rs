@@ -1,7 +1,8 @@
 //! The topic that a statement needs, and the properties of its WITH clause that have no effect.
 use super::Result;
+use crate::state::Write;
 use config::policy::Notice;
-use sql_catalog::engine::{NewTopic, TopicInfo, Topics, Write};
+use sql_catalog::engine::{NewTopic, TopicInfo, Topics};
 use sql_plan::{
     catalogue::{Catalogue, Format, SourceProperties},
     plan::Plan,

@@ -1,6 +1,7 @@
 //! CREATE VIEW, DROP VIEW and SHOW VIEWS. Their commands have no plan: each server reads the statement.
 use super::{KsqlPlanner, Result};
-use sql_catalog::engine::{CommandId, Outcome, Response, Session, Write};
+use crate::state::{KsqlEngine, Outcome, Response, Write};
+use sql_catalog::engine::{CommandId, Session};
 use sql_plan::{
     plan::Planner,
     text::{Error, ViewStatement, quoted},
@@ -16,6 +17,7 @@ impl KsqlPlanner<'_> {
         let Some(name) = statement.name() else {
             let views = self
                 .engine
+                .ksql()
                 .catalogue()
                 .views()
                 .map(|(name, query)| (name.to_owned(), query.to_string()));
@@ -31,7 +33,7 @@ impl KsqlPlanner<'_> {
             )));
         };
 
-        let mut catalogue = self.engine.catalogue().clone();
+        let mut catalogue = self.engine.ksql().catalogue().clone();
         let settings = self.engine.settings_for(session);
         let has_changed = catalogue.apply_view(statement)?;
         let (action, state) = if catalogue.view(name).is_some() {
@@ -47,7 +49,7 @@ impl KsqlPlanner<'_> {
             ))));
         }
 
-        let before = self.engine.planner(&settings);
+        let before = self.engine.ksql().planner(&settings);
         let mut changed = Vec::from_iter(catalogue.view(name).map(|query| (name, query)));
         let mut checked = 0;
         while let Some(&(view, query)) = changed.get(checked) {

@@ -1,6 +1,7 @@
 //! Warns of statements that are valid, and probably do not do what their author wants.
 use super::KsqlPlanner;
-use sql_catalog::engine::{START_OFFSETS, Write, flows::copies};
+use crate::state::{KsqlEngine, Write, flows::copies};
+use sql_catalog::engine::START_OFFSETS;
 use sql_plan::{plan::Step, text::quoted_if_needed};
 
 impl KsqlPlanner<'_> {
@@ -14,7 +15,7 @@ impl KsqlPlanner<'_> {
         let mut warnings: Vec<String> = caveats.map(str::to_owned).collect();
         warnings.extend(self.repeated_history(write));
         warnings.extend(self.users_left_behind(write));
-        for writer in self.engine.version_writers(query) {
+        for writer in self.engine.ksql().version_writers(query) {
             warnings.push(format!(
                 "The query of {} writes every version from now on. Until now it may have written \
                  only the last one of each commit, so older rows can miss theirs. To join a \
@@ -30,18 +31,19 @@ impl KsqlPlanner<'_> {
         if write.creates.is_some()
             || write.command.rebuild_request().is_some()
             || write.command.stored(START_OFFSETS).is_some()
-            || self.engine.has_query(&query.query_id)
+            || self.engine.ksql().has_query(&query.query_id)
         {
             return None;
         }
 
         // Running queries with other plans are the branches of a union.
         let is_repeated = |copy: &(String, String)| {
-            let plans = self.engine.plans().map(|plan| &plan.physical_plan);
+            let plans = self.engine.ksql().plans().map(|plan| &plan.physical_plan);
             let running: Vec<&Step> = plans.filter(|plan| copies(plan).contains(copy)).collect();
             let as_stored = |plan: &Step| serde_json::to_string(plan).ok();
             let is_same = |plan: &&Step| as_stored(plan) == as_stored(&query.physical_plan);
-            self.engine.has_copied(copy) && (running.is_empty() || running.iter().any(is_same))
+            self.engine.ksql().has_copied(copy)
+                && (running.is_empty() || running.iter().any(is_same))
         };
         let (source, sink) = copies(&query.physical_plan).into_iter().find(is_repeated)?;
         Some(format!(
@@ -57,7 +59,7 @@ impl KsqlPlanner<'_> {
             return false;
         };
         let mut columns = new.schema.value();
-        let old = self.engine.catalogue().source(&new.source_name);
+        let old = self.engine.ksql().catalogue().source(&new.source_name);
         old.is_some_and(|old| {
             old.schema
                 .value()
@@ -71,6 +73,7 @@ impl KsqlPlanner<'_> {
             .filter(|_| self.evolves_source(write))?
             .source_name;
         self.engine
+            .ksql()
             .plans()
             .find(|plan| plan.sources.contains(name))?;
         Some(format!(

@@ -1,4 +1,5 @@
 //! Shows the records of a topic whose formats nobody has declared.
+use crate::request::reply::Item;
 use bytes::Bytes;
 use schema::{
     Codec, Error, Mapping, Options, SchemaId,
@@ -6,10 +7,7 @@ use schema::{
     registry::{Format, Registry},
 };
 use sql_plan::{eval::print_timestamp, text::Print};
-use sql_runtime::{
-    cluster::interface::{Read, Reader, TopicRecord},
-    request::reply::Item,
-};
+use sql_runtime::cluster::interface::{Read, Reader, TopicRecord};
 use sql_topology::format::json::Json;
 use std::{fmt::Write, sync::Arc};
 use tokio::sync::mpsc;

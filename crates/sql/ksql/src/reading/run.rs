@@ -4,14 +4,14 @@ use super::{watermarks::TransientWatermarks, workers::TimeSlice};
 use crate::{
     reading::{ordered::WatermarkGate, shared_readers::SharedRecord},
     runner::Runner,
+    runtime::results::{Results, Stop, memory_of_row},
+    state::Scope,
     tables::reader::TableRead,
 };
 use parking_lot::Mutex;
-use sql_catalog::engine::Scope;
 use sql_runtime::{
     cluster::interface::{Read, Reader, TopicRecord},
     runtime::{
-        results::{Results, Stop, memory_of_row},
         row_memory::{Reservation, RowMemory},
         storage::Temporary,
     },

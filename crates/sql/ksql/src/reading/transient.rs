@@ -3,12 +3,15 @@ mod query;
 
 use super::{metrics::PullMetrics, print, workers};
 use crate::{
+    inference::Inference,
     persistent::applications::Queries,
     planner::KsqlPlanner,
     reading::{
         ordered::{self, Extent, Input},
         shared_readers::SharedReaders,
     },
+    request::{reply::Rows, statement::ClassifiedStatement},
+    runtime::{inline::InlineSlot, selects::Selects, services::Services},
     tables::reader::TableReader,
 };
 use futures_util::FutureExt as _;
@@ -19,22 +22,15 @@ use sql_runtime::{
     context::{
         environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
     },
-    inference::Inference,
     request::{
         dialect::Dialect,
         failure::Failure,
-        reply::{Rows, Warnings},
-        statement::ClassifiedStatement,
+        reply::{MAX_BUFFERED_ROWS, Warnings},
     },
     rights::{
         access::Access,
         credentials::PeerCredentials,
         user_limits::{Activity, UserLimits},
-    },
-    runtime::{
-        inline::InlineSlot,
-        selects::{MAX_BUFFERED_ROWS, Selects},
-        services::Services,
     },
 };
 use std::sync::Arc;

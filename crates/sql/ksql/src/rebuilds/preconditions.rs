@@ -1,10 +1,12 @@
 //! What the cluster must have before a rebuild begins.
-use crate::persistent::{guarantee::Guarantees, result_retention::stream_topics, start_offsets};
-use client::admin::OffsetSpec;
-use sql_catalog::engine::{
-    Write,
-    rebuild::{Handover, Request},
+use crate::{
+    persistent::{guarantee::Guarantees, result_retention::stream_topics, start_offsets},
+    state::{
+        Write,
+        rebuild::{Handover, Request},
+    },
 };
+use client::admin::OffsetSpec;
 use sql_plan::text::Error;
 use sql_runtime::{
     cluster::{
@@ -16,7 +18,7 @@ use sql_runtime::{
 use streams::Cut;
 
 /// Refuses a rebuild that would silently forget a part of the history. Returns a warning.
-pub(crate) async fn check_rebuild(
+pub async fn check_rebuild(
     guarantees: &Guarantees,
     text: &str,
     write: &Write,

@@ -1,8 +1,13 @@
 //! The phases of a stream's rebuild. The new query never gets ahead of the old one, so the cut is
 //! simply where the old one has stopped, also if it has failed or is paused.
 use super::{NEAR_OFFSETS, POLL_INTERVAL, Rebuilder, Result};
-use crate::persistent::start_offsets;
-use sql_catalog::engine::rebuild::{Offsets, Phase, Rebuild, StoredCut};
+use crate::{
+    persistent::start_offsets,
+    state::{
+        KsqlEngine,
+        rebuild::{Offsets, Phase, Rebuild, StoredCut},
+    },
+};
 use sql_plan::plan::QueryPlan;
 use streams::{Cut, CutTime, GroupProgress, InputProgress};
 use tokio::time::sleep;

@@ -1,14 +1,16 @@
 //! The phases of a table's rebuild.
 use super::{NEAR_OFFSETS, POLL_INTERVAL, Rebuilder, Result, difference::Difference};
-use crate::persistent::applications::staging_topic;
+use crate::{
+    persistent::applications::staging_topic,
+    state::{
+        flows::sink_topic,
+        rebuild::{Phase, Rebuild},
+    },
+};
 use client::{
     Producer, TopicPartition,
     consumer::{End, Start},
     producer,
-};
-use sql_catalog::engine::{
-    flows::sink_topic,
-    rebuild::{Phase, Rebuild},
 };
 use sql_runtime::cluster::{interface::ClusterError, kafka::committed_reader};
 use std::{collections::BTreeSet, time::Duration};

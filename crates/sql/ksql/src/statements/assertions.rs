@@ -1,6 +1,7 @@
 //! ASSERT TOPIC and ASSERT SCHEMA: they wait until something is there, or is gone.
+use crate::state::Response;
 use schema::registry::Registry;
-use sql_catalog::engine::{Response, Topics};
+use sql_catalog::engine::Topics;
 use sql_runtime::{
     context::environment::Environment,
     request::failure::{Failure, FailureKind},

@@ -2,10 +2,13 @@
 //!
 //! Compaction removes a row only for a tombstone with the same key bytes in the same partition. Any
 //! other row would come back once the tombstone has expired.
-use crate::tables::cache::Views;
+use crate::{
+    state::{KsqlEngine, Outcome, Response},
+    tables::cache::Views,
+};
 use bytes::Bytes;
 use client::{Producer, partition_for_key, producer};
-use sql_catalog::engine::{Insertion, Outcome, Response};
+use sql_catalog::engine::Insertion;
 use sql_plan::{
     catalogue::Format,
     text::{InsertedRows, Statement, quoted},
@@ -52,6 +55,7 @@ impl Deletions {
         let source = self
             .engine
             .current()
+            .ksql()
             .catalogue()
             .source(&insert.target)
             .cloned();

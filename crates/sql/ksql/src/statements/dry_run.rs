@@ -1,16 +1,15 @@
 //! Tries statements on a copy of the engine, so that a mistake is found before anything changes.
-use crate::planner::{KsqlPlanner, Planning};
-use sql_catalog::engine::{
-    Engine, Outcome, Session, StatementError, TopicInfo, Topics, Write, is_exactly_once,
+use crate::{
+    inference::Declarations,
+    planner::KsqlPlanner,
+    registry::unregistered,
+    rights::{read_only::check_writable, required, schemas::schema_ids},
+    state::{KsqlEngine, Outcome, StatementError, Write},
 };
+use sql_catalog::engine::{Engine, Session, TopicInfo, Topics, is_exactly_once};
 use sql_plan::{
     plan::Sorting,
     text::{ParsedStatement, Statement},
-};
-use sql_runtime::{
-    inference::Declarations,
-    registry::unregistered,
-    rights::{read_only::check_writable, required, schemas::schema_ids},
 };
 use std::collections::BTreeSet;
 
@@ -97,7 +96,6 @@ impl DryRun {
                 let sorting = Sorting::of(query)?;
                 let query = sorting.as_ref().map_or(query, Sorting::query);
                 let engine = self.declarations.engine_for(
-                    &Planning,
                     query,
                     &parsed.text,
                     &self.engine,
@@ -179,7 +177,7 @@ impl DryRun {
             KsqlPlanner::new(&self.engine).check_memory(&query.physical_plan)?;
         }
 
-        if let (Some(registry), Some(plan)) = (self.engine.registry(), &write.command.plan) {
+        if let (Some(registry), Some(plan)) = (self.engine.ksql().registry(), &write.command.plan) {
             // While the statement is written, others wait. So a registry that is away must show
             // before.
             unregistered(plan, registry)?;

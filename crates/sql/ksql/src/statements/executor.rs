@@ -11,14 +11,18 @@ use super::{
     validation::{ScriptEffect, Validator},
     writer::{CommandWriter, PlannedCommand},
 };
-use crate::persistent::statistics::Statistics;
-use sql_catalog::engine::{Outcome, Response, Session, Topics};
+use crate::{
+    persistent::statistics::Statistics,
+    request::{failure::ExecutionError, reply::StatementResponse, statement::KsqlText},
+    rights::checks::{hide_items, require_outcome},
+    state::{Outcome, Response},
+};
+use sql_catalog::engine::{Session, Topics};
 use sql_plan::text::{self, ParsedStatement};
 use sql_runtime::{
     cluster::interface::BoxFuture,
     commands::log::CommandLog,
     context::{environment::Environment, shared_engine::SharedEngine},
-    request::{failure::ExecutionError, reply::StatementResponse, statement::KsqlText},
     rights::access::Access,
 };
 use std::sync::Arc;
@@ -111,7 +115,7 @@ impl Executor {
             let outcome = outcome.map_err(|error| ExecutionError::rejected(piece, error))?;
 
             // Since the dry run, a name may have come to mean another topic.
-            access.require_outcome(&parsed.statement, &outcome).await?;
+            require_outcome(access, &parsed.statement, &outcome).await?;
             let warning = Box::pin(self.deletions.delete_stray_rows(
                 access,
                 &parsed.statement,
@@ -121,7 +125,7 @@ impl Executor {
             let warning = warning.map(|warning| StatementResponse::new(&parsed.text, warning));
             let response = match outcome {
                 Outcome::Response(mut response) => {
-                    access.hide_items(&mut response).await?;
+                    hide_items(access, &mut response).await?;
                     self.statistics.add_statistics(access, &mut response).await;
                     Box::pin(self.statistics.hide_errors(access, &mut response)).await?;
                     Some(StatementResponse::new(&parsed.text, response))
@@ -156,7 +160,7 @@ impl Executor {
                         .external
                         .run_external(access, piece, request, &topics)
                         .await?;
-                    access.hide_items(&mut response).await?;
+                    hide_items(access, &mut response).await?;
                     return Ok(Some(StatementResponse::new(piece, response)));
                 }
             };

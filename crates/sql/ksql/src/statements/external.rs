@@ -1,12 +1,16 @@
 //! Runs the statements that the engine cannot answer: assertions, and those about connectors.
 use super::assertions::Assertions;
-use sql_catalog::engine::{ExternalRequest, Response, Topics};
+use crate::{
+    connectors,
+    state::{ExternalRequest, Response},
+};
+use sql_catalog::engine::Topics;
 use sql_plan::text::Statement;
 use sql_runtime::{
     connect_worker,
     context::{environment::Environment, shared_engine::SharedEngine},
     request::failure::Failure,
-    rights::{access::Access, required},
+    rights::{access::Access, credentials::are_checked_by_connect},
 };
 use std::{sync::Arc, time::Duration};
 
@@ -65,15 +69,14 @@ impl ExternalRequests {
             &self.engine,
             Some(&access.caller),
         )?;
-        let mut response = worker
-            .run(statement)
+        let mut response = connectors::run(&worker, statement)
             .await
             .map_err(|failure| failure.in_statement(piece))?;
 
         // A trace can quote records. If Connect has not judged the caller, only administrators see
         // it.
         if let Response::ConnectorDescription { status, .. } = &mut response
-            && !required::are_checked_by_connect(&self.engine.current())
+            && !are_checked_by_connect(&self.engine.current())
             && !access.is_administrator().await?
         {
             connect_worker::hide_traces(status);
@@ -85,10 +88,10 @@ impl ExternalRequests {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entities::render;
+    use crate::{entities::render, request::reply::StatementResponse};
     use serde_json::{Value, json};
     use sql_plan::text::parse;
-    use sql_runtime::{connect_worker::Worker, request::reply::StatementResponse};
+    use sql_runtime::connect_worker::Worker;
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},
         net::TcpListener,
@@ -119,7 +122,7 @@ mod tests {
         });
 
         let parsed = parse(statement).unwrap().remove(0);
-        let result = worker.run(&parsed.statement).await;
+        let result = connectors::run(&worker, &parsed.statement).await;
         let result = result.map(|response| render(&StatementResponse::new(statement, response)));
         (received.await.unwrap(), result)
     }

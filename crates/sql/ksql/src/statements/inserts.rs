@@ -1,5 +1,5 @@
 //! Writes the rows that clients insert.
-use crate::planner::row_from_json;
+use crate::{planner::row_from_json, state::KsqlEngine};
 use sql_catalog::engine::Insertion;
 use sql_plan::text;
 use sql_runtime::{
@@ -25,6 +25,7 @@ impl Inserts {
         let source = self
             .engine
             .current()
+            .ksql()
             .catalogue()
             .source(target)
             .cloned()

@@ -1,13 +1,16 @@
 //! Creates the topic of the processing log and the stream over it, at the start or on demand.
 use super::executor::Executor;
+use crate::{
+    request::statement::KsqlText,
+    runtime::{processing_log::Creation, services::Services},
+};
 use sql_catalog::engine::Session;
 use sql_plan::text::quoted;
 use sql_runtime::{
     commands::log::CommandLog,
     context::{environment::Environment, shared_engine::SharedEngine},
-    request::{failure::Failure, statement::KsqlText},
+    request::failure::Failure,
     rights::access::Access,
-    runtime::{processing_log::Creation, services::Services},
 };
 use std::sync::Arc;
 

@@ -1,13 +1,17 @@
 //! Checks that the caller may take a name in ksqlDB's dialect, and stores who has taken it.
-use crate::persistent::ownership::QueryOwners;
+use crate::{
+    persistent::ownership::QueryOwners,
+    rights::required::schema_of_function,
+    state::{KsqlEngine, Write},
+};
 use postgres_wire::PUBLIC;
-use sql_catalog::engine::{CREATOR, Write};
+use sql_catalog::engine::CREATOR;
 use sql_plan::text::Statement;
 use sql_runtime::{
+    cluster::topic_names::topic_named,
     context::environment::Environment,
-    inference::topic_named,
     request::failure::Failure,
-    rights::{access::Access, required::schema_of_function, roles::Roles},
+    rights::{access::Access, roles::Roles},
     runtime::applications::ApplicationHost,
 };
 use web::Operation;
@@ -24,7 +28,7 @@ pub(super) async fn claim_name(
         return Ok(());
     };
     let engine = queries.engine.current();
-    let name = engine.new_name(&write.command);
+    let name = engine.ksql().new_name(&write.command);
 
     let is_public_restricted = engine.objects().built_in_schemas.contains_key(PUBLIC);
     let schema = name.as_ref().and_then(|name| {

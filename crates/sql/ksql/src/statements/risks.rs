@@ -1,5 +1,5 @@
 //! Warns of commands whose topics or settings can lose rows.
-use sql_catalog::engine::Write;
+use crate::state::Write;
 use sql_plan::plan::OperatorKind;
 use sql_runtime::{cluster::topic_settings::topic_settings, context::environment::Environment};
 
@@ -78,13 +78,16 @@ pub(crate) fn envelope_risk(write: &Write) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::planner::KsqlPlanner;
-    use sql_catalog::engine::{Engine, Outcome, Session, TopicInfo};
+    use crate::{
+        planner::KsqlPlanner,
+        state::{KsqlEngine, Outcome, new_engine},
+    };
+    use sql_catalog::engine::{Session, TopicInfo};
     use sql_plan::text::parse;
 
     #[test]
     fn a_retention_that_deletes_results_is_a_warning() {
-        let mut engine = Engine::default();
+        let mut engine = new_engine(Default::default());
         let topics = [(
             "a".to_owned(),
             TopicInfo {
@@ -116,7 +119,7 @@ mod tests {
 
     #[test]
     fn only_the_declaration_of_an_envelope_is_a_risk() {
-        let mut engine = Engine::default();
+        let mut engine = new_engine(Default::default());
         let topic = TopicInfo {
             partitions: 1,
             replicas: 1,

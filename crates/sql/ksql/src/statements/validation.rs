@@ -1,16 +1,22 @@
 //! Validates statements, and checks the rights that they need, before anything changes.
 use super::dry_run::DryRun;
-use crate::{persistent::guarantee::Guarantees, planner::KsqlPlanner};
-use sql_catalog::engine::{Engine, Outcome, Session, StatementError, Topics};
+use crate::{
+    inference::Inference,
+    persistent::guarantee::Guarantees,
+    planner::KsqlPlanner,
+    request::{
+        failure::ExecutionError,
+        statement::{ClassifiedStatement, KsqlText, ParseCache, StatementKind},
+    },
+    rights::{required, schemas::require_schema},
+    state::{Outcome, StatementError},
+};
+use sql_catalog::engine::{Engine, Session, Topics};
 use sql_plan::text::{Error, ParsedStatement};
 use sql_runtime::{
     context::{environment::Environment, shared_engine::SharedEngine},
-    inference::Inference,
-    request::{
-        failure::{ExecutionError, Failure},
-        statement::{ClassifiedStatement, KsqlText, ParseCache, StatementKind},
-    },
-    rights::{access::Access, required, schemas::require_schema, user_limits::UserLimits},
+    request::failure::Failure,
+    rights::{access::Access, user_limits::UserLimits},
 };
 use std::{collections::VecDeque, sync::Arc};
 

@@ -4,6 +4,7 @@ use super::{
     risks::{compaction_risks, envelope_risk, retention_risk},
 };
 use crate::{
+    commands::write_command,
     persistent::{
         guarantee::Guarantees,
         ownership::QueryOwners,
@@ -12,17 +13,19 @@ use crate::{
     },
     planner::{KsqlPlanner, with_clause_notices},
     rebuilds::check_rebuild,
+    registry::message_notices,
+    request::reply::StatementResponse,
+    state::{KsqlEngine, Write, dialect_warning},
 };
 use config::policy::Notice;
-use sql_catalog::engine::{Session, Write};
+use sql_catalog::engine::Session;
 use sql_plan::text::{Emit, Statement};
 use sql_runtime::{
     commands::log::CommandLog,
     context::{
         environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
     },
-    registry::message_notices,
-    request::{failure::Failure, reply::StatementResponse},
+    request::failure::Failure,
     rights::{access::Access, user_limits::UserLimits},
 };
 use std::sync::Arc;
@@ -77,7 +80,7 @@ impl CommandWriter {
             &mut write,
         ))
         .await?;
-        risks.extend(self.engine.current().dialect_warning(statement));
+        risks.extend(dialect_warning(&self.engine.current(), statement));
         risks.extend(envelope_risk(&write));
         risks.extend(retention_risk(&write));
         risks.extend(grace_risk(statement));
@@ -85,7 +88,8 @@ impl CommandWriter {
         let mut warnings = with_clause_notices(statement, &write);
         if write.query().is_some() {
             warnings.extend(self.session_review.review_session(session)?);
-            warnings.extend(Box::pin(self.user_limits.limit_query(access, &mut write)).await?);
+            warnings
+                .extend(Box::pin(self.user_limits.limit_query(access, &mut write.command)).await?);
             write.command.set_created_sink(creates_sink);
         }
         warnings.extend(self.schema_notices(statement, &write).await?);
@@ -111,26 +115,12 @@ impl CommandWriter {
             risks.extend(Box::pin(expiry_risk(client, &write)).await);
         }
 
-        let response = self
-            .commands
-            .write(access, text, *write, next_offset)
-            .await?;
+        let response = write_command(&self.commands, access, text, *write, next_offset).await?;
         Ok(response.map(|response| StatementResponse {
             warnings,
             risks,
             ..response
         }))
-    }
-
-    /// Fails if the rebuild that a command begins would be refused.
-    pub(crate) async fn check_rebuild(&self, write: &Write) -> Result<(), Failure> {
-        Box::pin(check_rebuild(
-            &self.guarantees,
-            &write.command.statement,
-            write,
-        ))
-        .await
-        .map(drop)
     }
 
     /// Stores the owner in a command, unless that would have too many queries. Returns a warning
@@ -153,6 +143,7 @@ impl CommandWriter {
         }
 
         let earlier = engine
+            .ksql()
             .replaced_owner(write)
             .filter(|it| it.principal() != owner.principal());
         Ok(earlier.map(|earlier| {

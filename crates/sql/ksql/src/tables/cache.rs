@@ -14,20 +14,17 @@
 mod follower;
 mod layout;
 
+use crate::{
+    runtime::{observer::Observer, services::Services},
+    state::{KeyFilter, KeySpan},
+};
 use bytes::Bytes;
 use follower::{Follower, Snapshot};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
-use sql_catalog::{
-    catalog::errors::explain,
-    engine::{KeyFilter, KeySpan},
-};
+use sql_catalog::catalog::errors::explain;
 use sql_plan::catalogue::{Catalogue, Source};
-use sql_runtime::{
-    cluster::interface::Cluster,
-    context::blocking::blocking,
-    runtime::{observer::Observer, services::Services},
-};
+use sql_runtime::{cluster::interface::Cluster, context::blocking::blocking};
 use sql_topology::topology::{Host, SourceReader, TableChange};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -221,7 +218,7 @@ impl Views {
     }
 
     /// Returns how many records the view of a table has skipped since the server's start.
-    pub(crate) fn unreadable_records(&self, source: &Source) -> u64 {
+    pub fn unreadable_records(&self, source: &Source) -> u64 {
         let view = self
             .views()
             .get(&(source.name.clone(), Purpose::OnlyCopy))
@@ -231,7 +228,7 @@ impl Views {
 
     /// Returns a warning if the view of a table has met records without a key since the server's
     /// start.
-    pub(crate) fn keyless_warning(&self, source: &Source) -> Option<String> {
+    pub fn keyless_warning(&self, source: &Source) -> Option<String> {
         let key = (source.name.clone(), Purpose::OnlyCopy);
         let count = self.views().get(&key)?.observer.keyless.count();
         let records = match count {
@@ -359,7 +356,7 @@ async fn follow(
 }
 
 /// The rows of a view that a query has yet to read.
-pub(crate) struct ViewRead {
+pub struct ViewRead {
     view: Snapshot,
     /// For a scan, which may take long.
     frozen: Option<Box<dyn streams::backend::Snapshot>>,

@@ -11,18 +11,20 @@ use crate::{
         peers::Peers,
     },
     planner::KsqlPlanner,
+    rights::checks::may_read_stores,
+    runtime::instance::Instance,
+    state::{KeyFilter, KeySpan, KsqlEngine},
 };
 use bytes::Bytes;
 use sql_catalog::{
     catalog::errors::explain,
-    engine::{Engine, KeyFilter, KeySpan, Session},
+    engine::{Engine, Session},
 };
 use sql_plan::catalogue::Source;
 use sql_runtime::{
     context::environment::Environment,
     request::failure::{Failure, FailureKind},
     rights::{access::Access, credentials::PeerCredentials},
-    runtime::applications::Instance,
 };
 use sql_topology::topology::StoredTable;
 use std::{
@@ -42,14 +44,14 @@ const BACKOFF: Duration = Duration::from_millis(20);
 const STAND_IN_AFTER: Duration = Duration::from_secs(1);
 
 /// The rows of a table that a query has yet to read, as the records of its topic.
-pub(crate) enum TableRead {
+pub enum TableRead {
     Store(Box<StoreRead>),
     View(ViewRead),
 }
 
 impl TableRead {
     /// Returns the next rows, which may be none, or `None` at the end.
-    pub(crate) async fn next(&mut self) -> Result<Option<Vec<InputRecord>>, String> {
+    pub async fn next(&mut self) -> Result<Option<Vec<InputRecord>>, String> {
         match self {
             Self::Store(read) => read.next().await,
             Self::View(read) => read.next(BATCH),
@@ -66,7 +68,7 @@ pub struct TableReader {
 
 impl TableReader {
     /// Waits until the first rows of a table can be read.
-    pub(crate) async fn read_table(
+    pub async fn read_table(
         &self,
         access: &Access,
         engine: &Engine,
@@ -107,7 +109,7 @@ impl TableReader {
                     };
 
                     // Other servers would refuse this caller their parts of the store.
-                    if !access.may_read_stores(&instance.query_id).await?
+                    if !may_read_stores(access, &instance.query_id).await?
                         && instance.handle.hosts().len() > 1
                     {
                         return view(Purpose::OnlyCopy).await;
@@ -162,10 +164,11 @@ impl TableReader {
             .applications()
             .filter(|_| source.derived && source.window.is_none())?;
         let (id, _) = engine
+            .ksql()
             .queries()
             .find(|(_, query)| query.plan.sink == source.name)?;
         // Another plan has written the old rows, so they cannot be computed from the state.
-        if engine.replacement(id).is_some() {
+        if engine.ksql().replacement(id).is_some() {
             return None;
         }
         // The engine knows a query a moment before it starts.
@@ -177,7 +180,7 @@ type Store = QueryStore<Bytes, Bytes>;
 type Entry = StoreEntry<Bytes, Bytes>;
 
 /// Reads a store of a persistent query, on whichever servers it is.
-pub(crate) struct StoreRead {
+pub struct StoreRead {
     table: Arc<StoredTable>,
     store: Store,
     max_standby_lag: u64,

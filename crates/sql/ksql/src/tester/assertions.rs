@@ -3,10 +3,14 @@ use super::{
     Bench, Result,
     records::{Part, shown, window_bytes},
 };
-use crate::planner::insertion;
+use crate::{
+    planner::insertion,
+    registry::with_columns,
+    state::{ExternalRequest, KsqlEngine},
+};
 use schema::{data::Value, registry::Registry};
 use serde_json::Value as Json;
-use sql_catalog::engine::{Engine, ExternalRequest, Session};
+use sql_catalog::engine::{Engine, Session};
 use sql_plan::{
     catalogue::{Catalogue, Source, WindowInfo, WindowKind},
     eval::{Scope, Scratch, compile, parse_timestamp},
@@ -14,7 +18,6 @@ use sql_plan::{
     plan::{DdlCommand, Planner, TypeText},
     text::{CreateSource, Error, Expression, InsertValues, ParsedStatement, Statement, quoted},
 };
-use sql_runtime::registry::with_columns;
 use std::sync::Arc;
 use streams::InputRecord;
 
@@ -130,7 +133,12 @@ pub struct Judge<'a> {
 
 impl Judge<'_> {
     fn source(&self, name: &str) -> Result<&Source> {
-        let source = self.engine.catalogue().source(name).map(|source| &**source);
+        let source = self
+            .engine
+            .ksql()
+            .catalogue()
+            .source(name)
+            .map(|source| &**source);
         source.ok_or_else(|| Error::new(format!("Source {} does not exist.", quoted(name))))
     }
 
@@ -138,7 +146,7 @@ impl Judge<'_> {
     pub fn assert_source(&self, parsed: &ParsedStatement, expected: &CreateSource) -> Result<()> {
         let found = self.source(&expected.name)?;
         let mut catalogue = Catalogue::default();
-        for (name, kind) in self.engine.catalogue().types() {
+        for (name, kind) in self.engine.ksql().catalogue().types() {
             catalogue.apply(&DdlCommand::RegisterType {
                 type_name: name.into(),
                 kind: TypeText(kind.clone()),
@@ -227,7 +235,13 @@ impl Judge<'_> {
             (row.columns, row.values) = pairs.filter(|(name, _)| !Bounds::has(name)).unzip();
         }
 
-        let inserted = insertion(source, &row, self.engine.functions(), 0, Some(&registry))?;
+        let inserted = insertion(
+            source,
+            &row,
+            self.engine.ksql().functions(),
+            0,
+            Some(&registry),
+        )?;
         let Some(found) = next else {
             return Err(Error::new(format!(
                 "Expected another record, but all records have already been read: {} has only {seen} records",

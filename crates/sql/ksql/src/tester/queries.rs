@@ -1,6 +1,6 @@
 //! The persistent queries of a bench.
 use super::{Bench, NOW, Result};
-use sql_catalog::engine::{Action, aggregate_options};
+use crate::state::{Action, KsqlEngine, aggregate_options};
 use sql_plan::{functions::Functions, plan::QueryPlan, text::Error};
 use sql_topology::topology::{Host, Layout, laid_out};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

@@ -5,8 +5,8 @@
 //!
 //! The columns `WINDOWSTART` and `WINDOWEND` of an assertion say which window a row is in.
 use super::{Bench, Failure, RowAssertion, judge_error, statements};
+use crate::request::script::needs_catalog;
 use sql_plan::text::{self, Error, InsertValues, ParsedStatement, Statement};
-use sql_runtime::request::script::needs_catalog;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},

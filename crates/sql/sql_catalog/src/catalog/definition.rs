@@ -3,6 +3,7 @@ mod json;
 
 use super::{
     history::History,
+    record_source::{RecordKind, RecordSource},
     relation::Relation,
     sink::SinkOutput,
     source::{DeclaredSource, TopicSource},
@@ -12,11 +13,6 @@ use incremental::ViewPlan;
 use json::StoredDefinition;
 use row_formats::{source::undeclared::UndeclaredTopic, view_topic::formats::ViewFormats};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use sql_plan::{
-    catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
-    text::{ColumnRole, SourceKind},
-};
-use sql_topology::public::{PublicLayout, table_formats};
 use std::sync::Arc;
 use table::{TableId, TopicIdentity, Versions};
 
@@ -185,42 +181,6 @@ impl Definition {
         }
     }
 
-    /// Returns its topic as a table of ksqlDB's dialect, in which names need no quotes either.
-    pub(crate) fn public_table(&self, name: &str) -> Source {
-        let layout = PublicLayout::of(&self.plan);
-        let mut schema = Schema::default();
-        for (fields, role) in [
-            (layout.key_fields(), ColumnRole::Key),
-            (layout.value_fields(), ColumnRole::Value),
-        ] {
-            for field in fields {
-                schema.push(self.unfolded(&field.name), field.kind, role.clone());
-            }
-        }
-
-        Source {
-            name: name.to_owned(),
-            kind: SourceKind::Table,
-            schema,
-            topic: self.topic.clone(),
-            formats: table_formats(self.formats),
-            window: None,
-            timestamp: None,
-            read_only: true,
-            derived: true,
-        }
-    }
-
-    fn unfolded(&self, name: &str) -> String {
-        let upper = name.to_ascii_uppercase();
-        let has_twin =
-            |other: &query::Column| other.name != name && other.name.eq_ignore_ascii_case(name);
-        let stays = name.bytes().any(|byte| byte.is_ascii_uppercase())
-            || is_system_column(&upper)
-            || self.plan.columns().iter().any(has_twin);
-        if stays { name.to_owned() } else { upper }
-    }
-
     /// Returns the trunk of its family, if it has one.
     pub fn trunk(&self) -> Option<&Self> {
         Some(&self.family()?.trunk)
@@ -351,58 +311,6 @@ pub struct TableInput {
     /// Its entry in the catalog, if a source writes it. Any of its columns can change then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub captured: Option<super::relation::RelationId>,
-}
-
-/// A stream, a table or a topic, with the columns that it had when the view was planned.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RecordSource {
-    pub kind: RecordKind,
-    pub topic: String,
-    pub schema: Schema,
-    pub formats: Formats,
-    pub window: Option<WindowInfo>,
-    pub timestamp: Option<TimestampColumn>,
-    /// One for each column in PostgreSQL's dialect.
-    pub fields: Vec<StoredField>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum RecordKind {
-    Stream,
-    Table,
-    /// A topic under its bare name, in a view of release 0.5.0 or earlier.
-    InferredStream,
-    /// A table of the schema `topics`, in such a view.
-    Topic,
-}
-
-/// Where a column is in a record.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct StoredField {
-    /// Its index in the processing schema, if the scanner reads it.
-    pub index: Option<usize>,
-    pub is_time: bool,
-    pub is_json: bool,
-    pub part: Option<StoredPart>,
-}
-
-/// The part of a record that a column of an undeclared topic has.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum StoredPart {
-    Member(String),
-    /// The index of a value column, and its default in a JSON object.
-    Decoded(usize, String),
-    Key(usize),
-    Value,
-    Headers,
-    Time,
-    Partition,
-    Offset,
-    IsDeleted,
 }
 
 /// What a generation is to do.

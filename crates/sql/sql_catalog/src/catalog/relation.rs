@@ -148,7 +148,7 @@ impl Relation {
         matches!(self.kind, RelationKind::Source(_))
     }
 
-    pub(crate) fn has_query(&self) -> bool {
+    pub fn has_query(&self) -> bool {
         match self.kind {
             RelationKind::View
             | RelationKind::MaterializedView(_)

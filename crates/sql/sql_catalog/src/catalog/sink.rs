@@ -178,7 +178,7 @@ impl Objects {
     }
 
     /// It ignores case, because ksqlDB's dialect has its names in capitals.
-    pub(crate) fn has_sink_named(&self, name: &str) -> bool {
+    pub fn has_sink_named(&self, name: &str) -> bool {
         let mut sinks = self.relations.values().filter_map(|it| it.sink());
         sinks.any(|it| it.name.eq_ignore_ascii_case(name))
     }

@@ -1,15 +1,10 @@
 //! What stands in the command topic.
-mod stored_plan;
-
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use sql_plan::{
-    catalogue::Catalogue,
-    plan::{CreateSourceCommand, DdlCommand, Plan, QueryPlan},
-};
 use std::{collections::BTreeMap, fmt};
 
-/// The value of a record in the command topic, with ksqlDB's names.
+/// The value of a record in the command topic, with ksqlDB's names. A command of ksqlDB's dialect
+/// can also have a plan, which only that dialect reads.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Command {
@@ -21,75 +16,21 @@ pub struct Command {
     /// Settings of the server that wrote it.
     #[serde(default)]
     pub original_properties: Map<String, Value>,
-    /// Statements such as TERMINATE have none.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "stored_plan::deserialize"
-    )]
-    #[serde(alias = "planV2", alias = "planV3")]
-    pub plan: Option<Plan>,
+
     /// The version of the command's format; see [`VERSION`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i32>,
 }
 
 impl Command {
-    /// Whether IF EXISTS or IF NOT EXISTS makes the command do nothing. ksqlDB stores such commands, too.
-    pub(super) fn changes_nothing(&self, catalogue: &Catalogue) -> bool {
-        let has_type = |name: &str| catalogue.types().any(|(known, _)| known == name);
-        let says = |words: &str| {
-            self.statement
-                .to_uppercase()
-                .split_whitespace()
-                .collect::<Vec<_>>()
-                .join(" ")
-                .contains(words)
-        };
-
-        match self
-            .plan
-            .as_ref()
-            .and_then(|plan| plan.ddl_command.as_ref())
-        {
-            Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) => {
-                !create.or_replace
-                    && catalogue.source(&create.source_name).is_some()
-                    && says("IF NOT EXISTS")
-            }
-            Some(DdlCommand::DropSource { source_name }) => {
-                catalogue.source(source_name).is_none() && says("IF EXISTS")
-            }
-            Some(DdlCommand::RegisterType { type_name, .. }) => {
-                has_type(type_name) && says("IF NOT EXISTS")
-            }
-            Some(DdlCommand::DropType { type_name }) => !has_type(type_name) && says("IF EXISTS"),
-            _ => false,
-        }
-    }
-
-    /// Lets the topics of a command that the release with data format 2 wrote keep their bytes.
-    pub(super) fn keep_earlier_encoding(&mut self, catalogue: &Catalogue) {
-        let is_earlier = !self
-            .original_properties
-            .contains_key(super::stored_settings::REVIEWED)
-            && !self.is_from_ksqldb();
-        if let Some(plan) = self.plan.as_mut().filter(|_| is_earlier) {
-            plan.keep_earlier_encoding(catalogue);
-        }
-    }
-
     /// Whether ksqlDB wrote the command. It stores all its settings, also those that nobody has set.
-    pub(super) fn is_from_ksqldb(&self) -> bool {
+    pub fn is_from_ksqldb(&self) -> bool {
         let has = |name: &str| self.original_properties.contains_key(name);
         has("ksql.persistent.prefix")
             && has("ksql.transient.prefix")
             && !has(super::stored_settings::REVIEWED)
     }
 }
-
-/// The entry among the server's settings in a command that begins a rebuild.
-pub(super) const REBUILD: &str = "mainstem.rebuild";
 
 /// The version that ksqlDB has written since 0.12.
 pub const VERSION: i32 = 11;
@@ -173,43 +114,38 @@ pub struct TopicInfo {
 /// The topics of the cluster by name.
 pub type Topics = BTreeMap<String, TopicInfo>;
 
-/// A command that a statement asks for, and what belongs to it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Write {
-    /// The key of the record.
+/// A command as it is written to the command topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommandRecord {
     pub id: CommandId,
-    /// The value of the record.
-    pub command: Command,
-    /// A topic that must be created first.
-    pub creates: Option<NewTopic>,
+    /// Its JSON, before it is encrypted.
+    pub value: Vec<u8>,
     /// A topic that nobody needs once the command is applied.
     pub deletes: Option<String>,
+    /// Whether it ends a phase of a rebuild. A headless server writes only those.
+    pub is_transition: bool,
 }
 
-impl Write {
-    /// The stream or table that the command creates or replaces.
-    pub fn created(&self) -> Option<&CreateSourceCommand> {
-        self.command.plan.as_ref()?.created()
-    }
-
-    /// The query that the command starts.
-    pub fn query(&self) -> Option<&QueryPlan> {
-        self.command.plan.as_ref()?.query_plan.as_ref()
-    }
-
-    /// The value of the command's record.
-    pub fn value(&self) -> Vec<u8> {
-        let json = serde_json::to_string(&self.command).expect("all keys of a command are text");
-        // An earlier release would ignore the envelope, and read NULLs. It refuses a command whose plan it does not find.
-        let is_hidden = self.command.plan.as_ref().is_some_and(Plan::has_envelope);
-        if self.command.stored(REBUILD).is_some() {
-            // It would also start the new query of a rebuild at once, beside the old one.
-            json.replacen(r#""plan":{"#, r#""planV3":{"#, 1)
-        } else if is_hidden {
-            json.replacen(r#""plan":{"#, r#""planV2":{"#, 1)
-        } else {
-            json
+impl CommandRecord {
+    pub(super) fn new(id: CommandId, command: &Command) -> Self {
+        Self {
+            id,
+            value: serde_json::to_vec(command).expect("all keys of a command are text"),
+            deletes: None,
+            is_transition: false,
         }
-        .into_bytes()
     }
+}
+
+/// A record for a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Insertion {
+    /// The name of the topic.
+    pub topic: String,
+    /// Milliseconds since 1970.
+    pub timestamp: i64,
+    /// The serialized key.
+    pub key: Option<Vec<u8>>,
+    /// The serialized value; `None` is a tombstone.
+    pub value: Option<Vec<u8>>,
 }

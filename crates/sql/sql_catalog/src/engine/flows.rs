@@ -2,7 +2,6 @@
 use super::Engine;
 use crate::catalog::definition::Definition;
 use query::{Error, Result, SqlState};
-use sql_plan::plan::Step;
 use std::collections::BTreeSet;
 
 impl Engine {
@@ -27,11 +26,8 @@ impl Engine {
 
     /// Fails if a persistent query closes a cycle through a sink or through dead letters. Other
     /// cycles are allowed in ksqlDB's dialect.
-    pub fn check_query_flow(&self, plan: &Step) -> Result<()> {
-        let Some(target) = sink_topic(plan) else {
-            return Ok(());
-        };
-        let upstream = self.with_upstream(plan.topics());
+    pub fn check_query_flow(&self, sources: Vec<&str>, target: &str) -> Result<()> {
+        let upstream = self.with_upstream(sources);
         if !upstream.contains(target) {
             return Ok(());
         }
@@ -67,13 +63,10 @@ impl Engine {
             .values()
             .flat_map(|it| it.definitions())
             .filter(|it| !it.is_frozen() && it.written_topics().any(|written| written == topic));
-        let queries = self
-            .queries()
-            .map(|(_, query)| &query.plan.physical_plan)
-            .filter(|plan| sink_topic(plan) == Some(topic));
+
         views
             .flat_map(Definition::source_topics)
-            .chain(queries.flat_map(|plan| plan.topics()))
+            .chain(self.inputs_of_queries_into(topic))
             .collect()
     }
 }
@@ -81,23 +74,4 @@ impl Engine {
 fn cycle(topic: &str) -> Error {
     let message = format!("the records of the topic {topic} would come back to it in a cycle");
     Error::new(SqlState::INVALID_RECURSION, message).with_hint("Write another topic.")
-}
-
-/// Returns the topic that a persistent query writes.
-pub fn sink_topic(plan: &Step) -> Option<&str> {
-    match plan {
-        Step::StreamSink(sink) | Step::TableSink(sink) => Some(&sink.topic_name),
-        _ => None,
-    }
-}
-
-/// Returns each topic that a plan reads, with the topic that it writes.
-pub fn copies(plan: &Step) -> Vec<(String, String)> {
-    let (Step::StreamSink(sink) | Step::TableSink(sink)) = plan else {
-        return Vec::new();
-    };
-    let sources = plan.topics().into_iter();
-    sources
-        .map(|source| (source.to_owned(), sink.topic_name.clone()))
-        .collect()
 }

@@ -2,7 +2,7 @@
 //!
 //! A statement edits a copy of the objects, and becomes an [`Edit`]. A transaction is a list of
 //! these. It takes no locks: it fails if somebody else has changed an object that it changes too.
-use super::{Command, CommandId, Engine, Session, Write, old_defaults};
+use super::{Catalog, Command, CommandId, CommandRecord, Engine, Session, old_defaults};
 use crate::catalog::{
     cascades::CascadedObject,
     connectors::{ConnectorChange, ManagedConnector},
@@ -15,10 +15,7 @@ use crate::catalog::{
 use postgres_wire::{PUBLIC, codes};
 use query::{Error, Result, SqlState, definition::Kind};
 use serde::{Deserialize, Serialize};
-use sql_plan::{
-    plan::DdlCommand,
-    text::{self, ViewStatement},
-};
+use sql_values::shared::rejection::Rejection;
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet},
@@ -161,10 +158,6 @@ impl Edit {
 }
 
 impl Engine {
-    pub fn objects(&self) -> &Objects {
-        &self.objects
-    }
-
     /// Returns the engine with the temporary views of a session.
     pub fn with_temporary(mut self: Arc<Self>, views: &[Arc<Relation>]) -> Arc<Self> {
         for view in views {
@@ -222,7 +215,11 @@ impl Engine {
     }
 
     /// Returns the command of a transaction, unless that changes nothing.
-    pub fn object_command(self: &Arc<Self>, edits: &[Edit], time_ms: i64) -> Result<Option<Write>> {
+    pub fn object_command(
+        self: &Arc<Self>,
+        edits: &[Edit],
+        time_ms: i64,
+    ) -> Result<Option<CommandRecord>> {
         let edited = Arc::clone(self).with_edits(edits)?;
         let changes = Changes {
             time_ms,
@@ -250,16 +247,15 @@ impl Engine {
             text.extend([edit.statement.trim_end_matches(';'), ";\n"]);
         }
 
-        let mut command = self.command(&(text + "COMMIT;"), &Session::default(), None);
+        let mut command = self.new_command(&(text + "COMMIT;"), &Session::default());
         command.store(
             CHANGES,
             serde_json::to_string(&changes).expect("all keys are text or numbers"),
         );
-        Ok(Some(Write {
-            id: CommandId::new("catalog", &self.next_offset.to_string(), "commit"),
-            command,
-            creates: None,
+        let id = CommandId::new("catalog", &self.next_offset.to_string(), "commit");
+        Ok(Some(CommandRecord {
             deletes: changes.deleted_topic,
+            ..CommandRecord::new(id, &command)
         }))
     }
 
@@ -267,13 +263,13 @@ impl Engine {
     pub(super) fn apply_object_command(
         &mut self,
         command: &Command,
-    ) -> Option<Result<(), text::Error>> {
+    ) -> Option<Result<(), Rejection>> {
         let mut entries = std::iter::once(CHANGES).chain(EARLIER_CHANGES);
         let stored = entries.find_map(|it| command.stored(it))?;
         let mut changes = match serde_json::from_str::<Changes>(&stored) {
             Ok(changes) => changes,
             Err(error) => {
-                return Some(Err(text::Error::new(format!(
+                return Some(Err(Rejection::new(format!(
                     "the command cannot be read: {error}"
                 ))));
             }
@@ -283,10 +279,10 @@ impl Engine {
             old_defaults::add_to_options(command, relation);
         }
 
-        let earlier = (self.objects.clone(), self.catalogue.clone());
+        let earlier = (self.catalog.objects.clone(), self.guest.boxed_clone());
         if let Err(error) = self.change_objects(&changes) {
-            (self.objects, self.catalogue) = earlier;
-            return Some(Err(text::Error::new(error.message())));
+            (self.catalog.objects, self.guest) = earlier;
+            return Some(Err(Rejection::new(error.message())));
         }
         Some(Ok(()))
     }
@@ -325,7 +321,9 @@ impl Engine {
         update(&mut self.objects.cascaded, &changes.cascaded);
         self.objects.forget_returned_objects();
         self.objects.reattach_connectors();
-        self.publish_to_ksql(&old_views, changes)
+        let new_views = Vec::from_iter(changes.views.values().flatten());
+        self.guest
+            .follow_relations(&self.catalog.objects, &old_views, &new_views)
             .map_err(|error| Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, error))?;
 
         // The topic of a stored table goes with it, and so does one that only a connector reads.
@@ -366,10 +364,7 @@ impl Engine {
     /// Checks that nothing of ksqlDB's dialect has a name in a schema that is created or dropped.
     fn check_schema_is_empty(&self, schema: &str) -> Result<()> {
         let prefix = crate::catalog::objects::ksql_name(schema, "");
-        let sources = self.catalogue.sources().map(|it| it.name.clone());
-        let views = self.catalogue.views().map(|(name, _)| name.to_owned());
-        let functions = self.functions().iter().map(|it| it.name.to_uppercase());
-        let mut names = sources.chain(views).chain(functions);
+        let mut names = self.guest.names().into_iter();
 
         match names
             .find(|name| name.starts_with(&prefix) && self.objects.by_ksql_name(name).is_none())
@@ -477,54 +472,9 @@ impl Engine {
         Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
             .with_hint("Drop the reader, and create it again after the swap."))
     }
+}
 
-    /// Keeps ksqlDB's catalog in step. It refuses to lose what its queries and views read.
-    fn publish_to_ksql(
-        &mut self,
-        old_views: &[Arc<Relation>],
-        changes: &Changes,
-    ) -> Result<(), text::Error> {
-        let mut removed_views = Vec::new();
-        for old in old_views {
-            let name = old.ksql_name();
-            let new = self.objects.by_ksql_name(&name);
-            if old.is_in_both_dialects && !new.is_some_and(|it| it.is_in_both_dialects) {
-                removed_views.push(ViewStatement::Drop {
-                    name,
-                    if_exists: true,
-                });
-            } else if !old.is_plain()
-                && new.is_none_or(|it| it.is_plain() || it.has_retention())
-                && self.is_declared(&name)
-            {
-                self.catalogue
-                    .apply(&DdlCommand::DropSource { source_name: name })?;
-            }
-        }
-
-        // These views can read each other, so each round drops those that have no reader left.
-        for _ in 0..removed_views.len() {
-            removed_views.retain(|it| self.catalogue.apply_view(it).is_err());
-        }
-        if let Some(refused) = removed_views.first() {
-            self.catalogue.apply_view(refused)?;
-        }
-
-        let changed = changes.views.values().flatten();
-        for view in changed.filter(|it| !it.is_unlisted() && !it.has_retention()) {
-            if let Some(definition) = view.definition() {
-                self.catalogue
-                    .publish(definition.public_table(&view.ksql_name()))?;
-            }
-            if let Some(next) = view.replacement() {
-                self.catalogue
-                    .clone()
-                    .publish(next.definition.public_table(&view.ksql_name()))?;
-            }
-        }
-        Ok(())
-    }
-
+impl Catalog {
     /// Returns each generation of a materialized view that must run or keep its state.
     pub fn materialized_views(&self) -> Vec<WantedView> {
         self.materialized_views_reusing(|_, _| None)

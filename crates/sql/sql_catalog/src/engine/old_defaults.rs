@@ -133,7 +133,7 @@ mod tests {
             objects::Privileges,
             relation::{Generations, RelationKind},
         },
-        engine::{Engine, Session},
+        engine::{Catalog, Session},
     };
 
     const OLD_FORMAT: OldDefault = OldDefault {
@@ -170,7 +170,7 @@ mod tests {
             Vec::from_iter(settings)
         };
 
-        let mut command = Engine::default().command("", &Session::default(), None);
+        let mut command = Catalog::default().new_command("", &Session::default());
         assert_eq!(settings_of(&command), []);
 
         command.original_properties.remove(CLOSES_SESSIONS);

@@ -1,15 +1,15 @@
 //! Who owns a persistent query, and whether the query has created its sink.
 //!
 //! A command has both among the settings of its server, which no client can write. They reach a query with its other settings.
-use super::{Command, DEAD_LETTER_TOPIC, Engine, find_setting};
+use super::{Catalog, Command, DEAD_LETTER_TOPIC, find_setting};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use web::Owner;
 
 type Settings = BTreeMap<String, String>;
 
-pub(super) const OWNER: &str = "mainstem.owner";
-pub(super) const CREATED_SINK: &str = "mainstem.created.sink";
+pub const OWNER: &str = "mainstem.owner";
+pub const CREATED_SINK: &str = "mainstem.created.sink";
 const OWN_DEAD_LETTER_TOPIC: &str = "mainstem.owner.dead.letter.topic";
 
 /// Where the topic that a query writes comes from.
@@ -73,27 +73,13 @@ impl Command {
     }
 }
 
-impl Engine {
-    /// Returns the principal of a query's owner.
-    pub fn owner_of(&self, query_id: &str) -> Option<String> {
-        Some(self.query_owner(query_id)?.principal().to_owned())
-    }
-
-    fn query_owner(&self, query_id: &str) -> Option<Owner> {
-        Owner::parse(self.overrides.get(query_id)?.get(OWNER)?)
-    }
-
-    /// Returns the owner of the query that a command replaces or rebuilds.
-    pub fn replaced_owner(&self, write: &super::Write) -> Option<Owner> {
-        match write.command.rebuild_request() {
-            Some(request) => self.query_owner(&request.replaces),
-            None => self.query_owner(&write.query()?.query_id),
-        }
-    }
-
+impl Catalog {
     /// Whether new work belongs to the group of its creator.
     pub fn gives_work_to_teams(&self) -> bool {
-        self.settings.has_cluster_users()
+        self.settings
+            .get("mainstem.http.authentication")
+            .map(|it| it.trim())
+            .is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("none"))
     }
 }
 

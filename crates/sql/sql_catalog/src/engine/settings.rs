@@ -14,11 +14,7 @@ use base::CollectOrdered;
 use client::properties::admin_policy;
 use config::policy::{Notice, Refusal, Refusals, Verdict, is_protective};
 use policy::{POLICY, QUERY_EXCEPTIONS};
-use sql_plan::{
-    catalogue::Format,
-    text::{Error, nearest},
-};
-use sql_topology::topology::{AggregateOptions, registry_config};
+use sql_values::shared::{nearest::nearest, rejection::Rejection};
 use std::collections::BTreeMap;
 use web::{Dialect, SecuritySettings};
 
@@ -62,6 +58,18 @@ enum Type {
     /// A topic that queries may write.
     Topic,
 }
+
+/// The formats of ksqlDB's streams and tables.
+const FORMATS: [&str; 8] = [
+    "NONE",
+    "DELIMITED",
+    "JSON",
+    "JSON_SR",
+    "AVRO",
+    "PROTOBUF",
+    "PROTOBUF_NOSR",
+    "KAFKA",
+];
 
 const COUNT: Type = Type::Integer(0, i64::MAX as u64);
 const REPLICAS: Type = Type::Integer(1, i16::MAX as u64);
@@ -303,21 +311,10 @@ pub fn starts_at_latest(settings: &Settings) -> Option<bool> {
     find(settings, "auto.offset.reset").map(|reset| reset.eq_ignore_ascii_case("latest"))
 }
 
-pub(super) const COLLECT_LIMITS: [&str; 2] = [
+pub const COLLECT_LIMITS: [&str; 2] = [
     "ksql.functions.collect_list.limit",
     "ksql.functions.collect_set.limit",
 ];
-
-pub fn aggregate_options(settings: &Settings) -> AggregateOptions {
-    let [list_limit, set_limit] = COLLECT_LIMITS.map(|name| find(settings, name)?.parse().ok());
-    let reopens_sessions =
-        find(settings, REOPENS_SESSIONS).is_some_and(|it| it.eq_ignore_ascii_case("true"));
-    AggregateOptions {
-        list_limit,
-        set_limit,
-        reopens_sessions,
-    }
-}
 
 /// The setting that queries of ksqlDB and of earlier releases have without naming it.
 pub const REOPENS_SESSIONS: &str = "mainstem.sql.reopen.sessions";
@@ -437,7 +434,11 @@ pub fn review_settings(settings: &BTreeMap<String, String>) -> Result<Vec<Notice
     if !refusals.is_empty() {
         return Err(Refusals(refusals));
     }
-    match registry_config(settings) {
+    let of_registry = settings
+        .iter()
+        .filter_map(|(name, value)| Some((name.strip_prefix("ksql.")?, value.as_str())))
+        .filter(|(name, _)| name.starts_with("schema.registry."));
+    match schema::registry::Config::read(of_registry) {
         Ok(config) => {
             let more = config.iter().flat_map(|config| config.notices());
             notices.extend(
@@ -567,7 +568,7 @@ impl Type {
                 "an integer, or -1 for no limit".to_owned(),
             ),
             Self::Format => (
-                Format::named(value).is_ok(),
+                FORMATS.iter().any(|it| it.eq_ignore_ascii_case(value)),
                 "a format such as JSON or AVRO".to_owned(),
             ),
             Self::Dialect => (
@@ -602,18 +603,18 @@ impl Type {
 }
 
 /// Checks that there is a setting with this name.
-pub fn check_name(name: &str) -> Result<(), Error> {
+pub fn check_name(name: &str) -> Result<(), Rejection> {
     if POLICY.knows(name) {
         return Ok(());
     }
     let near = nearest(name, POLICY.obeyed());
     let message =
         format!("Not recognizable as ksql, streams, consumer, or producer property: '{name}'");
-    Err(Error::new(message).suggest(near))
+    Err(Rejection::new(message).suggest(near))
 }
 
 /// Checks that a session may set this, unless the server's denylist has it. It may still have no effect.
-pub fn check_setting(name: &str, value: &str) -> Result<(), Error> {
+pub fn check_setting(name: &str, value: &str) -> Result<(), Rejection> {
     review_overrides(
         Origin::Session,
         &[(name.to_owned(), value.to_owned())].into(),
@@ -628,7 +629,7 @@ pub(crate) fn review_overrides(
     origin: Origin,
     overrides: &Settings,
     denylist: &str,
-) -> Result<Vec<Notice>, Error> {
+) -> Result<Vec<Notice>, Rejection> {
     if overrides.is_empty() {
         return Ok(Vec::new());
     }
@@ -638,7 +639,7 @@ pub(crate) fn review_overrides(
             .any(|denied| base_name(denied.trim()) == base_name(key))
     };
     if overrides.len() > MAX_OVERRIDES {
-        return Err(Error::new(format!(
+        return Err(Rejection::new(format!(
             "A session can have at most {MAX_OVERRIDES} settings."
         )));
     }
@@ -655,7 +656,7 @@ pub(crate) fn review_overrides(
         .filter(is_denied)
         .collect();
     if !denied.is_empty() {
-        return Err(Error::new(format!(
+        return Err(Rejection::new(format!(
             "One or more properties overrides set locally are prohibited by the KSQL server denylist (use UNSET to \
              reset their default value): [{}]",
             denied.join(", ")
@@ -669,7 +670,7 @@ pub(crate) fn review_overrides(
         let message = format!(
             "Invalid value {value} for configuration auto.offset.reset: String must be one of: latest, earliest"
         );
-        return Err(Error::new(message).suggest(near));
+        return Err(Rejection::new(message).suggest(near));
     }
-    review(origin, overrides).map_err(|refusals| Error::new(refusals.to_string()))
+    review(origin, overrides).map_err(|refusals| Rejection::new(refusals.to_string()))
 }

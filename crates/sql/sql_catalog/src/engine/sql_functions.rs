@@ -1,7 +1,7 @@
 //! The functions that users have created in PostgreSQL's dialect.
-use super::Engine;
+use super::{Catalog, Engine};
+use crate::catalog::definition::ViewRole;
 use query::{definition::SqlFunction, tokenize};
-use sql_plan::functions::{Function, Functions};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 impl Engine {
@@ -11,7 +11,7 @@ impl Engine {
         let overloads = Vec::from_iter(all.filter(|it| it.name == name));
 
         // An overload that only ksqlDB's dialect has must not lose its calls to another one.
-        if !overloads.is_empty() && overloads.len() < self.ksql_definitions(name).len() {
+        if !overloads.is_empty() && overloads.len() < self.guest.function_definitions(name).len() {
             return Vec::new();
         }
         overloads
@@ -40,39 +40,8 @@ impl Engine {
             .any(|it| it.in_ksql.is_none() && it.function.name.eq_ignore_ascii_case(name))
     }
 
-    /// Returns the functions of both dialects for SHOW and DESCRIBE. Nothing can call the added ones.
-    pub(super) fn listed_functions(&self) -> Functions {
-        let mut listed = self.functions().clone();
-        for stored in self
-            .objects
-            .functions
-            .values()
-            .filter(|it| it.in_ksql.is_none())
-        {
-            let name = &stored.function.name;
-            let overloads =
-                Vec::from_iter(self.sql_functions(name).iter().map(ToString::to_string));
-            listed.add(Function::new(
-                name.to_uppercase(),
-                overloads.join("\n"),
-                Vec::new(),
-            ));
-        }
-        listed
-    }
-
-    /// Returns the text of each overload in ksqlDB's dialect.
-    pub fn ksql_definitions(&self, name: &str) -> Vec<String> {
-        let function = self.functions().get(&name.to_ascii_uppercase());
-        function
-            .iter()
-            .flat_map(|it| it.definitions())
-            .map(ToString::to_string)
-            .collect()
-    }
-
     /// Returns a table whose rules call a function, or a function of PostgreSQL's alone that does.
-    pub(super) fn postgres_caller_of(&self, name: &str) -> Option<String> {
+    pub fn postgres_caller_of(&self, name: &str) -> Option<String> {
         for (view, table) in self.objects.stored_tables() {
             let rules = table.versions.current().rules();
             let defaults = rules.columns.iter().filter_map(|it| it.default.as_ref());
@@ -87,10 +56,22 @@ impl Engine {
             functions.find(|(_, it)| it.in_ksql.is_none() && calls(&it.function.body, name))?;
         Some(signature.clone())
     }
+}
+
+impl Catalog {
+    /// Lists the materialized views whose plans have a copy of a function, if there are any.
+    pub fn materialized_views_calling(&self, function: &str) -> Option<String> {
+        let views = self.materialized_views().into_iter().filter(|it| {
+            it.role != ViewRole::Suspended
+                && !it.definition.is_frozen()
+                && it.definition.plan.calls(function)
+        });
+        Some(Vec::from_iter(views.map(|it| it.name)).join(", ")).filter(|names| !names.is_empty())
+    }
 
     /// Follows a statement of ksqlDB's dialect that has replaced or dropped a function.
-    pub(super) fn forget_outdated_functions(&mut self, name: &str) {
-        let present = self.ksql_definitions(name);
+    /// `present` has the text of each overload that it has now.
+    pub fn forget_outdated_functions(&mut self, name: &str, present: &[String]) {
         self.objects.functions.retain(|_, it| {
             !it.function.name.eq_ignore_ascii_case(name)
                 || it

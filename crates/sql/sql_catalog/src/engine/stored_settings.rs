@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// The default of the option `history`.
 pub const HISTORY: &str = "mainstem.sql.views.history";
 /// An entry among the server's settings in a command whose settings were reviewed.
-pub(super) const REVIEWED: &str = "mainstem.settings.reviewed";
+pub const REVIEWED: &str = "mainstem.settings.reviewed";
 
 /// An entry among them, and among the query's settings, if its windows wait for the slowest source topic by default.
 pub const AWAITS_ALL_SOURCES: &str = "mainstem.awaits.all.sources";
@@ -49,7 +49,7 @@ const ALWAYS_OBEYED: [&str; 6] = [
 ///
 /// `auto.offset.reset` is always among them. It is fixed when the query is created, whatever the servers' files say later.
 /// `replaced` has those of the query that the command continues.
-pub(super) fn query_overrides(
+pub fn query_overrides(
     id: &str,
     command: &Command,
     replaced: Option<&BTreeMap<String, String>>,

@@ -1,15 +1,12 @@
 //! Pure: decides whether the state of an earlier generation fits a new statement.
 use super::options::ViewOptions;
 use crate::catalog::{
-    definition::{Definition, RecordSource, StoredField, StoredPart, TableInput, ViewSource},
+    definition::{Definition, TableInput, ViewSource},
+    record_source::{Place, RecordSource, StoredColumn, StoredField, StoredPart},
     source::TopicSource,
 };
 use incremental::{Source, ViewPlan};
 use query::Type;
-use sql_plan::{
-    catalogue::Format,
-    text::{ColumnRole, Field},
-};
 
 /// What decides the rows of a new view.
 pub struct Meaning<'a> {
@@ -81,7 +78,7 @@ fn source_difference(previous: &Definition, new: &Meaning<'_>, index: usize) -> 
             let read_before =
                 read_columns(before, &previous.plan.declared().sources()[index].columns);
             let read_now = read_columns(now, &new.plan.declared().sources()[index].columns);
-            if have_same_records(before, now) && read_before == read_now {
+            if before.has_same_records(now) && read_before == read_now {
                 Difference::UnreadColumns
             } else {
                 Difference::Meaning
@@ -124,7 +121,7 @@ pub fn continues_source(previous: &Definition, new: &Meaning<'_>, index: usize) 
 
     match (before.source, now.source) {
         (ViewSource::Records(old), ViewSource::Records(present))
-            if !have_same_records(old, present) =>
+            if !old.has_same_records(present) =>
         {
             source_difference(previous, new, index) != Difference::Meaning
         }
@@ -182,11 +179,9 @@ impl SourceColumns<'_> {
                 let places = |source, read| {
                     read_columns(source, read)
                         .into_iter()
-                        .map(|it| (it.role, it.rest))
+                        .map(|it| (it.scanned.map(|column| column.place), it.rest))
                 };
-                // The stored form lacks the places of columns in their statement.
-                let has_same_records = have_same_records(before, now)
-                    || serde_json::to_string(before).ok() == serde_json::to_string(now).ok();
+                let has_same_records = before.has_same_records(now) || before == now;
                 has_same_records && places(before, earlier.read).eq(places(now, self.read))
             }
             _ => false,
@@ -203,9 +198,7 @@ pub(crate) fn continues_stream(before: &ViewSource, now: &ViewSource) -> bool {
             (ViewSource::Undeclared(before), ViewSource::Undeclared(now)) => {
                 before.has_same_records(now)
             }
-            (ViewSource::Records(before), ViewSource::Records(now)) => {
-                have_same_records(before, now)
-            }
+            (ViewSource::Records(before), ViewSource::Records(now)) => before.has_same_records(now),
             _ => false,
         }
 }
@@ -223,54 +216,32 @@ fn read_alike(before: &TopicSource, now: &TopicSource) -> bool {
     *before == with_old_columns && now.generates_like(before)
 }
 
-/// Whether both take the same records with the same keys and times, whatever their values have.
-fn have_same_records(before: &RecordSource, now: &RecordSource) -> bool {
-    // In the other formats, a further column changes how the whole value is read.
-    let has_named_fields = matches!(
-        now.formats.value_format.format,
-        Format::Json | Format::JsonSr | Format::Avro | Format::Protobuf
-    );
-    let time_column = |source: &RecordSource| {
-        let column = source.schema.column(&source.timestamp.as_ref()?.column)?;
-        Some(column.kind.clone())
-    };
-
-    has_named_fields
-        && before.kind == now.kind
-        && before.topic == now.topic
-        && before.formats == now.formats
-        && before.window == now.window
-        && before.timestamp == now.timestamp
-        && time_column(before) == time_column(now)
-        && before.schema.key_fields() == now.schema.key_fields()
-}
-
 /// How a column is read. It has fields in the place of their indexes, which other columns shift.
 #[derive(PartialEq)]
-struct ReadColumn {
-    scanned: Option<Field>,
-    decoded: Option<Field>,
-    /// Where it is in the record: in the key, the value or a header.
-    role: Option<ColumnRole>,
+struct ReadColumn<'a> {
+    scanned: Option<StoredColumn<'a>>,
+    decoded: Option<StoredColumn<'a>>,
     rest: StoredField,
 }
 
-fn read_columns(source: &RecordSource, columns: &[usize]) -> Vec<ReadColumn> {
-    let processing = source.schema.processing(source.window.is_some()).fields();
-    let values = source.schema.fields();
+fn read_columns<'a>(source: &'a RecordSource, columns: &[usize]) -> Vec<ReadColumn<'a>> {
+    let scanned_columns = source.scanned_columns();
+    let values = source.columns_in(Place::Value);
 
     let read_column = |column: &usize| {
         let mut rest = source.fields[*column].clone();
-        let scanned = rest.index.take().and_then(|index| processing.get(index));
-        let declared = scanned.and_then(|field| source.schema.column(&field.name));
+        let scanned = rest
+            .index
+            .take()
+            .and_then(|index| scanned_columns.get(index));
         let decoded = match &mut rest.part {
             Some(StoredPart::Decoded(index, _)) => values.get(std::mem::take(index)),
             _ => None,
         };
+
         ReadColumn {
-            scanned: scanned.cloned(),
-            decoded: decoded.cloned(),
-            role: declared.map(|it| it.role.clone()),
+            scanned: scanned.copied(),
+            decoded: decoded.copied(),
             rest,
         }
     };

@@ -108,7 +108,7 @@ fn is_in_use(engine: &Engine, topic: &str) -> bool {
                 .definitions()
                 .any(|it| it.source_topics().into_iter().any(|read| read == topic))
     };
-    engine.catalogue().sources().any(|it| it.topic == topic)
+    engine.declared_sources().any(|it| it.topic == topic)
         || engine.objects().writers_of(topic).next().is_some()
         || engine.objects().relations.values().any(|it| uses_topic(it))
 }

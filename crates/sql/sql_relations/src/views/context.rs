@@ -17,8 +17,9 @@ use parking_lot::Mutex;
 use schema::registry::Registry;
 use sql_catalog::{
     catalog::{
-        definition::{Definition, RecordSource, ViewRole, WantedView, application_id, view_prefix},
+        definition::{Definition, ViewRole, WantedView, application_id, view_prefix},
         errors::system_error,
+        record_source::RecordSource,
     },
     engine::Engine,
 };

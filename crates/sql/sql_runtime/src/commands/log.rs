@@ -9,15 +9,12 @@ use super::roster::Roster;
 use crate::{
     cluster::interface::{BoxFuture, ClusterError, CommandWrite},
     context::{environment::Environment, shared_engine::SharedEngine},
-    registry::{delete_subjects, register},
-    request::{
-        failure::{Failure, FailureKind},
-        reply::StatementResponse,
-    },
-    rights::{access::Access, required},
+    request::failure::{Failure, FailureKind},
+    rights::access::Access,
     runtime::member::ServiceMember,
+    subjects::delete_subjects,
 };
-use sql_catalog::engine::{Insertion, Progress, Response, Write};
+use sql_catalog::engine::{CommandId, CommandRecord, Insertion, Progress, Status};
 use std::{
     sync::{Arc, OnceLock},
     time::Duration,
@@ -52,6 +49,15 @@ pub struct CommandLog {
     /// Why the command topic is no longer read.
     command_failure: OnceLock<String>,
     loss: lost_topic::TopicLoss,
+}
+
+/// A command that this server has written and applied.
+#[derive(Debug)]
+pub struct AppliedCommand {
+    pub id: CommandId,
+    pub status: Status,
+    /// Its offset in the command topic.
+    pub offset: i64,
 }
 
 /// The file of a headless server that stores its catalog.
@@ -193,6 +199,10 @@ impl CommandLog {
         Ok(())
     }
 
+    pub fn environment(&self) -> &Environment {
+        &self.environment
+    }
+
     /// Returns the time for a new command.
     pub(super) fn now_ms(&self) -> i64 {
         self.environment.now()
@@ -206,28 +216,32 @@ impl CommandLog {
     /// Writes a command that was planned with all before `next_offset`, and waits until it is
     /// applied here.
     ///
+    /// `prepare` creates what the command needs before any server applies it.
+    ///
     /// Returns `None` if other commands came first, once these are applied.
     pub fn write<'a>(
         &'a self,
-        access: &'a Access,
-        piece: &'a str,
-        write: Write,
+        command: CommandRecord,
         next_offset: i64,
-    ) -> BoxFuture<'a, Result<Option<StatementResponse>, Failure>> {
+        prepare: Option<BoxFuture<'a, Result<(), Failure>>>,
+    ) -> BoxFuture<'a, Result<Option<AppliedCommand>, Failure>> {
         Box::pin(async move {
-            let topic = match write.command.next_phase() {
-                Some(_) => self.transition_topic(),
-                None => self.topic(),
+            let topic = if command.is_transition {
+                self.transition_topic()
+            } else {
+                self.topic()
             };
             let Some(topic) = topic.map(str::to_owned) else {
                 return Err(Failure::bad_request(ONLY_FILE));
             };
 
             self.check_command_reader()?;
-            let key = write.id.as_key();
-            let value = self.environment.encrypt(&key, write.value())?;
+            let key = command.id.as_key();
+            let value = self.environment.encrypt(&key, command.value)?;
             let cluster = &self.environment.cluster;
-            self.create_topic_and_schemas(access, piece, &write).await?;
+            if let Some(prepare) = prepare {
+                prepare.await?;
+            }
 
             let record = Insertion {
                 topic,
@@ -247,48 +261,24 @@ impl CommandLog {
             };
             self.wait_for(offset + 1).await?;
 
-            let status = self.engine.current().status(&write.id).cloned();
+            let status = self.engine.current().status(&command.id).cloned();
             let Some(status) = status else {
                 return Err(Failure::internal("the result of the command is forgotten"));
             };
 
-            if let Some(topic) = write.deletes.filter(|_| status.status == Progress::Success) {
+            if let Some(topic) = command
+                .deletes
+                .filter(|_| status.status == Progress::Success)
+            {
                 self.delete_topic_and_schemas(topic).await?;
             }
 
-            let response = Response::Command {
-                id: write.id,
+            Ok(Some(AppliedCommand {
+                id: command.id,
                 status,
                 offset,
-            };
-            Ok(Some(StatementResponse::new(piece, response)))
+            }))
         })
-    }
-
-    /// Creates what a command needs before any server applies it.
-    async fn create_topic_and_schemas(
-        &self,
-        access: &Access,
-        piece: &str,
-        write: &Write,
-    ) -> Result<(), Failure> {
-        // A schema binds all producers of its topic. So somebody who may only read the topic
-        // declares a stream without registering one.
-        let may_register = access.has_all(&required::of_schemas(write)).await?;
-
-        if let Some(topic) = &write.creates {
-            self.environment.cluster.create_topic(topic).await?;
-        }
-
-        if may_register
-            && let Some(registry) = self.environment.host.registry.clone()
-            && let Some(plan) = write.command.plan.clone()
-        {
-            let work = move || register(&plan, &registry);
-            let registered = self.environment.with_registry(work).await?;
-            registered.map_err(|error| Failure::statement(piece, &error))?;
-        }
-        Ok(())
     }
 
     async fn delete_topic_and_schemas(&self, topic: String) -> Result<(), Failure> {

@@ -1,9 +1,9 @@
 //! Writes the changes of schemas and views that a transaction has made, as one command.
 use super::log::CommandLog;
-use crate::{context::shared_engine::SharedEngine, rights::access::Access};
+use crate::context::shared_engine::SharedEngine;
 use postgres_wire::codes;
 use query::{Error, Result};
-use sql_catalog::engine::{Progress, Response, object_changes::Edit};
+use sql_catalog::engine::{Progress, object_changes::Edit};
 use std::sync::Arc;
 
 /// Returns once this server has applied the command. The caller has checked all rights.
@@ -12,7 +12,6 @@ pub async fn commit(
     commands: &CommandLog,
     edits: &[Edit],
 ) -> Result<()> {
-    let access = Access::unrestricted(engine);
     let _writing = commands.lock_for_writing().await;
 
     loop {
@@ -21,13 +20,11 @@ pub async fn commit(
             return Ok(());
         };
 
-        let written = commands
-            .write(&access, "COMMIT;", write, present.next_offset())
-            .await;
+        let written = commands.write(write, present.next_offset(), None).await;
         let written =
             written.map_err(|failure| Error::new(codes::SYSTEM_ERROR, failure.message))?;
-        match written.map(|it| it.response) {
-            Some(Response::Command { status, .. }) if status.status == Progress::Error => {
+        match written.map(|it| it.status) {
+            Some(status) if status.status == Progress::Error => {
                 return Err(Error::new(codes::SERIALIZATION_FAILURE, status.message));
             }
             Some(_) => return Ok(()),

@@ -4,8 +4,8 @@ use crate::{
     request::failure::Failure,
 };
 use config::policy::Refusals;
+use schema::registry::Registry;
 use sql_catalog::engine::client_config;
-use sql_topology::topology::Host;
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock},
@@ -17,11 +17,18 @@ use web::{Dialect, SecretKeys, Security, SecuritySettings};
 /// How long a statement waits for the schema registry.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// What a server gets from the program that runs it.
+pub struct Host {
+    /// Returns the time in milliseconds since 1970.
+    pub now: Box<dyn Fn() -> i64 + Send + Sync>,
+    pub registry: Option<Arc<dyn Registry>>,
+}
+
 /// The surroundings of a server. They stay the same for as long as it runs.
 pub struct Environment {
     pub cluster: Arc<dyn Cluster>,
     /// The clock and the schema registry.
-    pub host: Arc<Host>,
+    pub host: Host,
     /// The settings of the server's file, by ksqlDB's names.
     pub settings: BTreeMap<String, String>,
     /// Encrypts the stored statements.
@@ -31,11 +38,7 @@ pub struct Environment {
 }
 
 impl Environment {
-    pub fn new(
-        cluster: Arc<dyn Cluster>,
-        host: Arc<Host>,
-        settings: BTreeMap<String, String>,
-    ) -> Self {
+    pub fn new(cluster: Arc<dyn Cluster>, host: Host, settings: BTreeMap<String, String>) -> Self {
         Self {
             cluster,
             host,

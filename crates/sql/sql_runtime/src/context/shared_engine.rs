@@ -1,7 +1,6 @@
-//! The engine that all requests share. It has the catalog: streams, tables, types and queries.
+//! The engine that all requests share. It has the objects of both dialects.
 use parking_lot::Mutex;
 use sql_catalog::engine::{Engine, Session};
-use sql_plan::{catalogue::Source, text::SourceNames};
 use std::sync::Arc;
 
 /// The engine after the latest command. Readers take a snapshot, so they never wait for each other.
@@ -31,27 +30,6 @@ impl SharedEngine {
 
     /// Whether a stream or table is there.
     pub fn has_source(&self, name: &str) -> bool {
-        self.current().catalogue().source(name).is_some()
-    }
-
-    /// Streams and tables with their columns, as completion takes them.
-    pub fn names(&self) -> Vec<SourceNames> {
-        let columns = |source: &Source| {
-            source
-                .schema
-                .0
-                .iter()
-                .map(|column| column.name.clone())
-                .collect()
-        };
-
-        let engine = self.current();
-        let sources = engine.catalogue().sources();
-        sources
-            .map(|source| SourceNames {
-                name: source.name.clone(),
-                columns: columns(source),
-            })
-            .collect()
+        self.current().guest().source(name).is_some()
     }
 }

@@ -1,5 +1,4 @@
 //! Why a request failed, in the terms of ksqlDB's REST API.
-use super::reply::StatementResponse;
 use crate::cluster::interface::ClusterError;
 use axum::{
     Json,
@@ -7,8 +6,6 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde_json::{Value, json};
-use sql_catalog::engine::StatementError;
-use sql_plan::text::Error;
 use std::fmt::Display;
 use web::Denial;
 
@@ -112,7 +109,7 @@ impl Failure {
     }
 
     /// A statement that cannot be read or means nothing.
-    pub fn statement(text: &str, error: &Error) -> Self {
+    pub fn statement(text: &str, error: &impl Display) -> Self {
         Self::new(FailureKind::BadStatement, error.to_string()).in_statement(text)
     }
 
@@ -140,54 +137,6 @@ impl From<ClusterError> for Failure {
     }
 }
 
-/// A request that failed at one of its statements.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{}", failure.message)]
-pub struct ExecutionError {
-    /// The kind of failure, its message and its statement.
-    pub failure: Failure,
-    /// Why the engine has rejected the statement; `None` if something else has failed.
-    pub rejection: Option<Box<StatementError>>,
-    /// The responses to the statements that ran before.
-    pub responses: Vec<StatementResponse>,
-}
-
-impl ExecutionError {
-    pub fn rejected(statement: &str, error: StatementError) -> Self {
-        let mut failure = Failure::statement(statement, &error.clone().into());
-        if error == StatementError::NeedsQueryEndpoint {
-            failure.kind = FailureKind::NeedsQueryEndpoint;
-        }
-        Self {
-            failure,
-            rejection: Some(Box::new(error)),
-            responses: Vec::new(),
-        }
-    }
-}
-
-impl From<Failure> for ExecutionError {
-    fn from(failure: Failure) -> Self {
-        Self {
-            failure,
-            rejection: None,
-            responses: Vec::new(),
-        }
-    }
-}
-
-impl From<ClusterError> for ExecutionError {
-    fn from(error: ClusterError) -> Self {
-        Failure::from(error).into()
-    }
-}
-
-impl From<ExecutionError> for Failure {
-    fn from(error: ExecutionError) -> Self {
-        error.failure
-    }
-}
-
 /// `web` responds with the status of the denial, which no [`FailureKind`] has.
 impl From<Denial> for Failure {
     fn from(denial: Denial) -> Self {
@@ -197,17 +146,6 @@ impl From<Denial> for Failure {
             FailureKind::BadRequest
         };
         Self::new(kind, denial.to_string())
-    }
-}
-
-impl From<wasm::Error> for Failure {
-    fn from(error: wasm::Error) -> Self {
-        let kind = match error {
-            wasm::Error::Invalid(_) => FailureKind::BadRequest,
-            wasm::Error::NotFound(_) => FailureKind::NotFound,
-            _ => FailureKind::ServerError,
-        };
-        Self::new(kind, error.to_string())
     }
 }
 

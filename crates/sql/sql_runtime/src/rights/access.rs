@@ -1,14 +1,9 @@
-//! Checks the rights of the caller of a request. `required` says which ones are needed.
+//! Checks the rights of the caller of a request.
 //!
 //! Statements run with the server's own Kafka user. So each is checked after it is planned, when
 //! its topics are known, and before anything is read or changed.
-use super::required;
 use crate::{context::shared_engine::SharedEngine, request::failure::Failure};
-use sql_catalog::{
-    catalog::relation::RelationId,
-    engine::{Outcome, Response},
-};
-use sql_plan::text::{SourceNames, Statement};
+use sql_catalog::{catalog::relation::RelationId, engine::Engine};
 use std::{collections::BTreeSet, sync::Arc};
 use web::{Operation, Right};
 
@@ -57,6 +52,11 @@ impl Access {
         Self::new(engine, web::Caller::unrestricted())
     }
 
+    /// Returns the present engine, which says which topics are behind a name.
+    pub fn engine(&self) -> Arc<Engine> {
+        self.engine.current()
+    }
+
     /// Fails unless the caller has all these rights. Without any, it still checks their login.
     pub async fn require(&self, mut rights: Vec<Right>) -> Result<(), Failure> {
         rights.retain(|right| Some(right) != self.granted.as_deref());
@@ -80,96 +80,8 @@ impl Access {
         Ok(self.caller.has(&[Operation::Read.on_topic(topic)]).await? == [true])
     }
 
-    /// Checks that the caller may do what the engine has planned for a statement.
-    pub async fn require_outcome(
-        &self,
-        statement: &Statement,
-        outcome: &Outcome,
-    ) -> Result<(), Failure> {
-        let engine = self.engine.current();
-        let mut needed = required::of_outcome(&engine, statement, outcome);
-        needed.extend(required::of_protection(
-            &engine,
-            statement,
-            outcome,
-            self.caller.principal().as_deref(),
-        ));
-        self.require(needed).await
-    }
-
     pub async fn is_administrator(&self) -> Result<bool, Failure> {
         Ok(self.caller.has(&[Operation::Alter.on_cluster()]).await? == [true])
-    }
-
-    /// Checks that the caller may insert rows into a stream or table.
-    pub async fn require_insert(&self, target: &str) -> Result<(), Failure> {
-        self.require(Vec::from_iter(required::on_source(
-            &self.engine.current(),
-            Operation::Write,
-            target,
-        )))
-        .await
-    }
-
-    /// Checks that the caller may see the status of a command.
-    pub async fn require_status(&self, command_id: &str) -> Result<(), Failure> {
-        self.require(vec![required::of_status(
-            &self.engine.current(),
-            command_id,
-        )])
-        .await
-    }
-
-    /// Checks a request of another server for a page of a state store. The caller's credentials
-    /// come with it.
-    pub async fn require_stores(&self, query_id: &str) -> Result<(), Failure> {
-        self.require(required::of_stores(&self.engine.current(), query_id))
-            .await
-    }
-
-    /// Whether other servers would give the caller the pages of a query's state stores.
-    pub async fn may_read_stores(&self, query_id: &str) -> Result<bool, Failure> {
-        if self.caller.is_unrestricted() {
-            return Ok(true);
-        }
-
-        let rights = required::of_stores(&self.engine.current(), query_id);
-        self.has_all(&rights).await
-    }
-
-    /// Removes from a list what the caller may not see.
-    pub async fn hide_items(&self, response: &mut Response) -> Result<(), Failure> {
-        if self.caller.is_unrestricted() {
-            return Ok(());
-        }
-        let items = required::of_items(&self.engine.current(), response);
-        let mut granted = self.caller.has(&items.concat()).await?.into_iter();
-
-        // Counting takes all answers of an item, so that the next item starts at its own.
-        let mut visible = items.iter().map(|rights| {
-            granted
-                .by_ref()
-                .take(rights.len())
-                .filter(|has| !has)
-                .count()
-                == 0
-        });
-        required::retain_items(response, || visible.next() == Some(true));
-        Ok(())
-    }
-
-    /// Returns the streams and tables that the caller may see, with their columns.
-    pub async fn visible_names(&self) -> Result<Vec<SourceNames>, Failure> {
-        let engine = self.engine.current();
-        let mut names = self.engine.names();
-        let right = |source: &SourceNames| {
-            required::on_source(&engine, Operation::Describe, &source.name)
-                .unwrap_or_else(|| Operation::Describe.on_cluster())
-        };
-        let rights: Vec<_> = names.iter().map(right).collect();
-        let mut visible = self.caller.has(&rights).await?.into_iter();
-        names.retain(|_| visible.next() == Some(true));
-        Ok(names)
     }
 
     /// Returns those of the rights that the caller lacks.

@@ -1,6 +1,6 @@
 //! The credentials with which a server calls other servers and Connect.
 use crate::request::failure::Failure;
-use sql_catalog::engine::find_setting;
+use sql_catalog::engine::{Engine, Session, find_setting};
 use std::collections::BTreeMap;
 
 /// The caller's credentials. Requests to other servers of the service are made in that name.
@@ -42,4 +42,12 @@ pub(crate) fn credentials_for_connect(
         .zip(file.remove("password"))
         .ok_or_else(|| failed("it needs the keys `username` and `password`".to_owned()))?;
     Ok(Some(web::Credentials::Password { user, password }))
+}
+
+/// Whether Connect gets the caller's credentials, and judges them by the cluster's ACLs.
+pub fn are_checked_by_connect(engine: &Engine) -> bool {
+    let session = Session::default();
+    let source = engine.setting(&session, "ksql.connect.basic.auth.credentials.source");
+    engine.is_enabled(&session, "mainstem.sql.connect.checks.rights")
+        && !source.is_some_and(|it| it.eq_ignore_ascii_case("FILE"))
 }

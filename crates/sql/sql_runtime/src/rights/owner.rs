@@ -7,8 +7,8 @@ const STOPPED: &str = "stopped until its owner's rights are confirmed";
 
 /// A dead letter queue whose readers must all be allowed to read the sources of its query.
 pub struct ProtectedQueue {
-    pub(crate) topic: String,
-    pub(crate) sources: Vec<String>,
+    pub topic: String,
+    pub sources: Vec<String>,
 }
 
 impl ProtectedQueue {

@@ -2,52 +2,22 @@
 //!
 //! A row in the command topic would be a command that nobody has validated, and a row in a
 //! changelog would be wrong state.
-use sql_catalog::engine::{Engine, Outcome};
-use sql_plan::text::Error;
+use sql_catalog::engine::Engine;
+use sql_values::shared::rejection::Rejection;
 
 /// Begins the names of the command topics, changelogs and repartition topics of every service.
 pub(crate) const INTERNAL_PREFIX: &str = "_confluent-ksql-";
 
+/// Has the modules in WebAssembly.
+const MODULES_TOPIC: &str = "_mainstem-modules";
 const BROKER_TOPICS: [&str; 3] = [
     "__consumer_offsets",
     "__share_group_state",
     "__transaction_state",
 ];
 
-/// Checks every topic that a statement writes, creates or deletes.
-pub fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), Error> {
-    let check_topic =
-        |topic: &str| check_topic(topic).and_then(|()| check_not_stored(topic, engine));
-    match outcome {
-        Outcome::Insert(record) => check_topic(&record.topic),
-        Outcome::InsertAll(records) => records
-            .iter()
-            .try_for_each(|record| check_topic(&record.topic)),
-        Outcome::Write(write) => {
-            if let Some(query) = write.query() {
-                let flow = engine.check_query_flow(&query.physical_plan);
-                flow.map_err(|it| Error::new(it.message()).advise(it.hint().unwrap_or_default()))?;
-            }
-
-            let sink = write.query().and_then(|query| match write.created() {
-                Some(create) => Some(&create.topic_name),
-                None => engine
-                    .catalogue()
-                    .source(&query.sink)
-                    .map(|sink| &sink.topic),
-            });
-            let created = write.creates.as_ref().map(|topic| &topic.name);
-            [sink, created, write.deletes.as_ref()]
-                .into_iter()
-                .flatten()
-                .try_for_each(|topic| check_topic(topic))
-        }
-        _ => Ok(()),
-    }
-}
-
 /// A record that no transaction of a stored table has written makes that table unreadable.
-pub fn check_not_stored(topic: &str, engine: &Engine) -> Result<(), Error> {
+pub fn check_not_stored(topic: &str, engine: &Engine) -> Result<(), Rejection> {
     if engine
         .objects()
         .by_topic(topic)
@@ -57,14 +27,14 @@ pub fn check_not_stored(topic: &str, engine: &Engine) -> Result<(), Error> {
     }
 
     let message = format!("Cannot write to or delete read-only topic: {topic}");
-    Err(Error::new(message).advise("It has the rows of a table in PostgreSQL's dialect."))
+    Err(Rejection::new(message).advise("It has the rows of a table in PostgreSQL's dialect."))
 }
 
-pub fn check_topic(topic: &str) -> Result<(), Error> {
+pub fn check_topic(topic: &str) -> Result<(), Rejection> {
     let hint = if topic == telemetry::audit::TOPIC {
         // The brokers would not refuse it, because the server's own user may write it.
         "It holds the audit trail.".to_owned()
-    } else if topic == wasm::TOPIC {
+    } else if topic == MODULES_TOPIC {
         "Use `mainstem module`.".to_owned()
     } else if BROKER_TOPICS.contains(&topic) {
         "Only the brokers write it.".to_owned()
@@ -78,7 +48,7 @@ pub fn check_topic(topic: &str) -> Result<(), Error> {
     };
 
     let message = format!("Cannot write to or delete read-only topic: {topic}");
-    Err(Error::new(message).advise(&hint))
+    Err(Rejection::new(message).advise(&hint))
 }
 
 #[cfg(test)]

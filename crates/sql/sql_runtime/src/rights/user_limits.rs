@@ -7,7 +7,7 @@ use crate::{
 };
 use config::policy::Notice;
 use parking_lot::Mutex;
-use sql_catalog::engine::{Engine, Session, Write, find_setting, to_text};
+use sql_catalog::engine::{Command, Engine, Session, find_setting, to_text};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -164,13 +164,13 @@ impl UserLimits {
     pub async fn limit_query(
         &self,
         access: &Access,
-        write: &mut Write,
+        command: &mut Command,
     ) -> Result<Option<Notice>, Failure> {
         if access.is_administrator().await? {
             return Ok(None);
         }
         let engine = self.engine.current();
-        let properties = &mut write.command.streams_properties;
+        let properties = &mut command.streams_properties;
         let setting = "mainstem.sql.user.max.stream.threads";
         let wanted =
             find_setting(&to_text(properties), THREADS).and_then(|it| it.parse::<usize>().ok());
@@ -201,9 +201,11 @@ impl UserLimits {
     ) -> Result<(), Failure> {
         let principal = Some(owner.principal().to_owned());
         let setting = "mainstem.sql.user.max.persistent.queries";
-        let queries = engine
-            .queries()
-            .filter(|(id, _)| Some(*id) != replaced && engine.owner_of(id) == principal);
+        let guest = engine.guest();
+        let queries = guest
+            .persistent_queries()
+            .into_iter()
+            .filter(|it| Some(it.id) != replaced && guest.owner_principal(it.id) == principal);
         let views = engine.objects().running_views().filter(|view| {
             view.privileges.owner().map(|it| it.principal().to_owned()) == principal
         });

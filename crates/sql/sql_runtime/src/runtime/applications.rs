@@ -2,9 +2,8 @@
 //! share their cluster, their threads and the prefix of their names.
 use crate::cluster::interface::BoxFuture;
 use parking_lot::Mutex;
-use sql_topology::topology::StoredTable;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use streams::{Handle, Subtopology, ThreadPool};
+use std::{collections::BTreeMap, time::Duration};
+use streams::{Handle, ThreadPool};
 
 /// How long a server may be silent until the others take over, unless a setting says otherwise.
 /// After `kill -9`, a server that starts again waits for so long, too.
@@ -28,7 +27,7 @@ pub trait ApplicationHost: Send + Sync {
     fn views(&self) -> &Mutex<BTreeMap<String, Handle>>;
 
     /// Returns the application of a persistent query that has started.
-    fn instance(&self, query_id: &str) -> Option<Arc<Instance>>;
+    fn query_application(&self, query_id: &str) -> Option<QueryApplication>;
 
     /// Whether a persistent query writes a topic, or has written it.
     fn has_written(&self, topic: &str) -> bool;
@@ -40,15 +39,10 @@ pub trait ApplicationHost: Send + Sync {
     fn wait_for_stopped_queries(&self) -> BoxFuture<'_, ()>;
 }
 
-/// The application of a query.
+/// What a view must know to wait for a persistent query.
 #[derive(Debug)]
-pub struct Instance {
-    pub query_id: String,
-    pub application_id: String,
-    pub handle: Handle,
-    pub parts: Vec<Subtopology>,
-    /// Set if pull queries can read the query's table from its state.
-    pub table: Option<Arc<StoredTable>>,
-    /// What the operator should know about its state.
-    pub notices: Vec<String>,
+pub struct QueryApplication {
+    /// Also the id of its group.
+    pub id: String,
+    pub repartition_topics: Vec<String>,
 }

@@ -14,11 +14,10 @@ use schema::{
     Error, Guid,
     registry::{Definition, Registry, Version},
 };
-use sql_topology::topology::is_reading_state;
 use std::{
     fmt,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     thread,
@@ -45,6 +44,7 @@ pub struct RegistryWait {
     failure: Mutex<Option<String>>,
     last_unknown_id: Mutex<Option<Instant>>,
     has_rejected_schema: AtomicBool,
+    is_exempt: OnceLock<fn() -> bool>,
 }
 
 impl RegistryWait {
@@ -58,6 +58,7 @@ impl RegistryWait {
             failure: Mutex::default(),
             last_unknown_id: Mutex::default(),
             has_rejected_schema: AtomicBool::default(),
+            is_exempt: OnceLock::new(),
         })
     }
 
@@ -91,13 +92,18 @@ impl RegistryWait {
         UndeclaredDecoder::new(topic, (columns, wanted), waiting.as_ref(), outage)
     }
 
+    /// Lets no call wait, and remembers no failure, on a thread for which this test holds.
+    pub fn exempt_threads(&self, test: fn() -> bool) {
+        self.is_exempt.get_or_init(|| test);
+    }
+
     /// Why the query has given up, if it has. No error says anything about a record from then on.
     pub fn failure(&self) -> Option<String> {
         self.failure.lock().clone()
     }
 
     /// Whether results may be unwritable for their schema, and not for their values.
-    pub(crate) fn has_rejected_schema(&self) -> bool {
+    pub fn has_rejected_schema(&self) -> bool {
         self.has_rejected_schema.load(Relaxed)
     }
 
@@ -112,7 +118,7 @@ impl RegistryWait {
         call: &dyn Fn() -> Result<T, Error>,
         is_final: fn(&Error) -> bool,
     ) -> Result<T, Error> {
-        if is_reading_state() {
+        if self.is_exempt.get().is_some_and(|test| test()) {
             return call();
         }
         if let Some(failure) = self.failure() {

@@ -15,11 +15,11 @@ mod views;
 
 use super::{
     control::{Control, error_of},
+    guest::{GuestKind, GuestTable, GuestTables, ReadRequest},
     limits::{MAX_READ, MEMORY, TIMEOUT},
     rights_watch::RightsWatch,
     runner::QueryRunner,
     sessions::SessionEntry,
-    tables::{Origin, SourceTable, SourceTables},
     topic_ends::{TopicEnds, offset_count},
 };
 use copies::RelationIndex;
@@ -40,10 +40,9 @@ use sql_catalog::{
     catalog::objects::ksql_name,
     engine::{Engine, Session},
 };
-use sql_plan::text::{SourceKind, quoted};
 use sql_runtime::{
-    inference::topic_named,
-    request::{dialect::function_warning, failure::Failure},
+    cluster::topic_names::topic_named,
+    request::failure::Failure,
     rights::{
         access::Access,
         user_limits::{Activity, QueryPermit},
@@ -73,9 +72,9 @@ pub struct Execution {
     pub(super) session: Arc<Session>,
     pub(super) control: Arc<Control>,
     /// The entry of a query that came over HTTP.
-    pub(super) http_session: Option<Arc<SessionEntry>>,
+    pub http_session: Option<Arc<SessionEntry>>,
     /// The tables that were looked up, so that a name means the same until the end.
-    resolved: Mutex<SourceTables>,
+    resolved: Mutex<GuestTables>,
     topics: TopicReads,
     views: ViewReads,
     stored_rows: stored::StoredRows,
@@ -232,13 +231,21 @@ impl Execution {
         }
     }
 
+    fn read_request(&self) -> ReadRequest<'_> {
+        ReadRequest {
+            access: &self.access,
+            engine: &self.engine,
+            session: &self.session,
+        }
+    }
+
     /// Finds a stream, table or view, or else a topic. What the caller may not see does not exist.
     fn resolve(&self, name: &str) -> Result<Option<Arc<Table>>> {
         let find = |engine: &Arc<Engine>| {
-            let tables = self.runner.topics.of(engine);
+            let tables = self.runner.guest.tables(engine);
             tables
                 .get(name)
-                .or_else(|| tables.values().find(|it| it.source.name == name))
+                .or_else(|| tables.values().find(|it| it.name == name))
                 .cloned()
         };
 
@@ -250,11 +257,7 @@ impl Execution {
 
         let mut found = find(&self.engine);
         if found.is_none() {
-            self.wait(pin!(
-                self.runner
-                    .ksql
-                    .provide_log_stream(&format!("FROM {}", quoted(name)))
-            ))?;
+            self.wait(pin!(self.runner.guest.provide_log_stream(name)))?;
             let latest = self.runner.service.engine.current();
             // This transaction has dropped or renamed a view that others still see.
             if latest.objects().relation(PUBLIC, name).is_some() {
@@ -312,7 +315,7 @@ impl Execution {
             .prefers_topic(name, self.access.caller.principal().as_deref())
     }
 
-    fn source_of(&self, table: &Table) -> Arc<SourceTable> {
+    fn source_of(&self, table: &Table) -> Arc<GuestTable> {
         if let Some(source) = self.views.source_of(table) {
             return source;
         }
@@ -329,9 +332,8 @@ impl Execution {
         }
 
         let stream = self.source_of(table);
-        let offset = stream.fields.iter().position(|it| it.name == "ROWOFFSET");
-        (stream.origin != Origin::View && stream.source.kind == SourceKind::Stream)
-            .then(|| (stream.source.topic.clone(), offset))
+        let offset = stream.positions.offset;
+        (stream.kind == GuestKind::Stream).then(|| (stream.topic().to_owned(), offset))
     }
 
     /// Counts a statement that reads these tables, and checks that its caller may.
@@ -340,12 +342,10 @@ impl Execution {
         self.runner.counters.queries.fetch_add(1, Relaxed);
         if !tables.is_empty() {
             self.require_setting("ksql.pull.queries.enable")?;
-            let is_stream = |it: &Arc<SourceTable>| {
-                it.origin != Origin::View && it.source.kind == SourceKind::Stream
-            };
+            let is_stream = |it: &Arc<GuestTable>| it.kind == GuestKind::Stream;
             let streams = self.views.sources().into_iter().filter(is_stream);
             let mut topics = self.topics.input_topics();
-            topics.extend(streams.map(|it| it.source.topic.clone()));
+            topics.extend(streams.map(|it| it.topic().to_owned()));
 
             let mut rights = Vec::new();
             for table in tables {
@@ -516,25 +516,19 @@ impl Database for Execution {
         let has = |name: &str| {
             resolved
                 .values()
-                .any(|it| it.source.name == name || it.source.schema.column(name).is_some())
+                .any(|it| it.name == name || it.column_names.iter().any(|column| column == name))
         };
         !has(name) && has(&name.to_ascii_uppercase())
     }
 
     fn relations(&self) -> Result<Vec<postgres_wire::Relation>> {
-        let tables = self.runner.topics.of(&self.engine);
+        let tables = self.runner.guest.tables(&self.engine);
         let rights = tables
             .values()
             .flat_map(|table| [Describe, Read, Write].map(|it| table.rights(it)).concat());
         let mut granted = self.has(&Vec::from_iter(rights))?.into_iter();
-        let relation = |found: &Arc<SourceTable>| {
-            let SourceTable {
-                source,
-                table,
-                origin,
-                topics,
-                ..
-            } = &**found;
+        let relation = |found: &Arc<GuestTable>| {
+            let GuestTable { table, topics, .. } = &**found;
 
             // The answers come in the order of `rights`: one for each operation and topic.
             let mut has_next_right = || {
@@ -545,25 +539,21 @@ impl Database for Execution {
             let may_read = has_next_right();
             let may_write = has_next_right();
 
-            let noun = match (origin, source.kind) {
-                (Origin::View, _) => "View",
-                (_, SourceKind::Stream) => "Stream",
-                (_, SourceKind::Table) => "Table",
+            let noun = match found.kind {
+                GuestKind::Stream => "Stream",
+                GuestKind::Table => "Table",
+                GuestKind::View => "View",
             };
             let listed_columns = table.columns.iter().filter(|it| !it.is_hidden).count();
             let is_listed =
-                may_describe && self.engine.objects().by_ksql_name(&source.name).is_none();
+                may_describe && self.engine.objects().by_ksql_name(&found.name).is_none();
             is_listed.then(|| postgres_wire::Relation {
                 table: Arc::clone(table),
                 listed_columns,
-                view: self
-                    .engine
-                    .catalogue()
-                    .view(&source.name)
-                    .map(ToString::to_string),
+                view: found.view_text.clone(),
                 comment: format!("{noun} of the topic {}", topics.join(", ")),
                 may_select: may_read,
-                may_insert: may_write && !source.read_only && source.window.is_none(),
+                may_insert: may_write && found.takes_inserts,
             })
         };
         let declared = tables.values().filter_map(relation);
@@ -571,7 +561,10 @@ impl Database for Execution {
     }
 
     fn functions(&self) -> (&dyn GuestFunctions, i64) {
-        (self.engine.functions(), self.engine.functions_version())
+        (
+            self.engine.guest().scalar_functions(),
+            self.engine.functions_version(),
+        )
     }
 
     fn sql_functions(&self, name: &str) -> Vec<&SqlFunction> {
@@ -583,7 +576,7 @@ impl Database for Execution {
     }
 
     fn note_streaming_call(&self, name: &str) {
-        if let Some(warning) = function_warning(&self.engine, name) {
+        if let Some(warning) = self.engine.guest().function_warning(name) {
             self.control.warnings.push(warning);
         }
     }
@@ -654,7 +647,7 @@ impl Database for Execution {
             self.access.caller.audit_read(topic);
         }
 
-        if table.origin == Origin::View {
+        if table.kind == GuestKind::View {
             return Ok(Box::new(ViewScan::open(table, self)?));
         }
         self.scan_records_of(ScannedTable::Declared(table), request)

@@ -4,7 +4,7 @@ use sql_catalog::engine::{Engine, Session};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
-pub(crate) const MEMORY: &str = "mainstem.sql.adhoc.memory.bytes";
+pub const MEMORY: &str = "mainstem.sql.adhoc.memory.bytes";
 
 pub(crate) const MAX_READ: &str = "mainstem.sql.adhoc.max.read.bytes";
 

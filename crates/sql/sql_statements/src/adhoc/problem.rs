@@ -2,7 +2,7 @@
 use query::Error;
 
 /// What is wrong with a record.
-pub(super) enum Problem {
+pub enum Problem {
     /// An integer column has cut off a fraction.
     CutFraction(String),
     /// The record was read in part. `what` is the same for many records.

@@ -1,58 +1,7 @@
-//! Pure: turns the conditions of a query into the keys, partitions and offsets to read. It may
+//! Pure: turns the conditions of a query into the partitions and offsets to read. It may
 //! choose too much, never too little.
-use super::tables::SourceTable;
 use query::{Condition, Constraint, Value};
-use schema::data::Value as SqlValue;
-use sql_catalog::engine::{KeyCondition, KeyFilter};
-use sql_plan::text::SqlType;
 use std::ops::RangeInclusive;
-
-fn conditions<'a>(
-    table: &'a SourceTable,
-    all: &'a [Constraint],
-    name: &'a str,
-) -> impl Iterator<Item = &'a Condition> {
-    all.iter()
-        .filter(move |it| table.fields[it.column].name == name)
-        .map(|it| &it.condition)
-}
-
-pub(super) fn key_filter(table: &SourceTable, constraints: &[Constraint]) -> KeyFilter {
-    KeyFilter::of_columns(&table.source, &|column| {
-        let mut key = KeyCondition::default();
-        let convert = |value| key_value(value, &column.kind);
-        for condition in conditions(table, constraints, &column.name) {
-            match condition {
-                Condition::In(values) => key.one_of = values.iter().map(convert).collect(),
-                Condition::Greater(value) | Condition::AtLeast(value) => {
-                    key.at_least = convert(value);
-                }
-                Condition::Less(value) | Condition::AtMost(value) => key.at_most = convert(value),
-            }
-        }
-        key
-    })
-}
-
-/// Returns the only key that can be equal to a value.
-fn key_value(value: &Value, kind: &SqlType) -> Option<SqlValue> {
-    Some(match (value, kind) {
-        (Value::Bool(value), SqlType::Boolean) => SqlValue::Boolean(*value),
-        (Value::Int(number), SqlType::Integer) => {
-            SqlValue::Int32((*number).clamp(i32::MIN.into(), i32::MAX.into()) as i32)
-        }
-        (Value::Int(number), SqlType::Bigint) => SqlValue::Int64(*number),
-        // That character also stands for NUL.
-        (Value::Text(text), SqlType::String) if !text.contains('\u{fffd}') => {
-            SqlValue::String(text.clone())
-        }
-        (Value::Bytes(bytes), SqlType::Bytes) => SqlValue::Bytes(bytes.clone()),
-        (Value::Date(days), SqlType::Date) => SqlValue::Date(*days),
-        (Value::Time(micros), SqlType::Time) => SqlValue::Time((micros / 1000).try_into().ok()?),
-        (Value::Timestamp(micros), SqlType::Timestamp) => SqlValue::Timestamp(micros / 1000),
-        _ => return None,
-    })
-}
 
 /// The records of a stream that can meet the conditions.
 pub(super) struct StreamBounds {
@@ -64,22 +13,11 @@ pub(super) struct StreamBounds {
 }
 
 /// The columns of a table that have the time, the partition and the offset of its records.
-pub(super) struct PositionColumns {
+#[derive(Clone, Copy, Debug)]
+pub struct PositionColumns {
     pub time: Option<usize>,
     pub partition: Option<usize>,
     pub offset: Option<usize>,
-}
-
-impl PositionColumns {
-    pub(super) fn of_stream(table: &SourceTable) -> Self {
-        let named = |name| table.fields.iter().position(|it| it.name == name);
-        Self {
-            // The broker knows nothing of a time that is in a column.
-            time: named("ROWTIME").filter(|_| table.source.timestamp.is_none()),
-            partition: named("ROWPARTITION"),
-            offset: named("ROWOFFSET"),
-        }
-    }
 }
 
 impl StreamBounds {

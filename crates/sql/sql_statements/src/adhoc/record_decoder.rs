@@ -2,7 +2,7 @@
 //!
 //! The decoder tells nobody what is wrong with a record. It returns [`Problem`]s, which the scan
 //! reports once the query reaches that record.
-use super::{problem::Problem, stream_decoder::StreamDecoder};
+use super::{guest::GuestDecoder, problem::Problem};
 use query::{Condition, Constraint, Result, ScanRequest, Value};
 use row_formats::decoding::decoder::undeclared::{Misfit, TopicRecord, UndeclaredDecoder};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ const MAX_CHECKED_VALUES: usize = 1024;
 
 pub(super) enum RowReader {
     Topic(Box<UndeclaredDecoder>),
-    Stream(Box<StreamDecoder>),
+    Stream(Box<dyn GuestDecoder>),
 }
 
 pub(super) struct RecordDecoder {

@@ -1,17 +1,17 @@
 //! What all ad-hoc queries of a server share.
 use super::{
-    limits::AdHocLimits,
+    control::Control,
+    guest::GuestDialect,
+    limits::{AdHocLimits, MAX_THREADS},
     metrics::Counters,
     rights_watch::{DelayedTasks, RightsWatch},
     sessions::Sessions,
-    tables::AdHocTables,
     topic_table::TopicTables,
 };
+use postgres_wire::codes;
+use query::{Error, Result};
 use sql_relations::running::Relations;
-use sql_runtime::{
-    context::ksql_planning::KsqlPlanning, inference::Inference, ksql_bridge::KsqlBridge,
-    rights::access::Access, service::Service,
-};
+use sql_runtime::{rights::access::Access, service::Service};
 use std::sync::Arc;
 
 /// The limits, sessions and metrics of ad-hoc queries, and the sources of their rows.
@@ -20,8 +20,7 @@ use std::sync::Arc;
 pub struct QueryRunner {
     pub(super) service: Arc<Service>,
     pub(super) relations: Arc<Relations>,
-    pub(super) ksql: Box<dyn KsqlBridge>,
-    pub(super) topics: AdHocTables,
+    pub(super) guest: Box<dyn GuestDialect>,
     pub(crate) undeclared_topics: TopicTables,
     pub(super) limits: AdHocLimits,
     pub(super) counters: Counters,
@@ -32,15 +31,13 @@ pub struct QueryRunner {
 impl QueryRunner {
     pub fn new(
         relations: &Arc<Relations>,
-        inference: &Arc<Inference>,
-        ksql: Box<dyn KsqlBridge>,
+        guest: Box<dyn GuestDialect>,
         limits: AdHocLimits,
     ) -> Self {
         Self {
             service: Arc::clone(&relations.service),
             relations: Arc::clone(relations),
-            ksql,
-            topics: AdHocTables::new(inference.planning),
+            guest,
             undeclared_topics: TopicTables::new(&relations.service),
             limits,
             counters: Counters::default(),
@@ -57,12 +54,8 @@ impl QueryRunner {
         &self.relations
     }
 
-    pub(crate) fn ksql(&self) -> &dyn KsqlBridge {
-        &*self.ksql
-    }
-
-    pub(crate) fn planning(&self) -> &'static dyn KsqlPlanning {
-        self.topics.planning
+    pub(crate) fn guest(&self) -> &dyn GuestDialect {
+        &*self.guest
     }
 
     pub fn limits(&self) -> &AdHocLimits {
@@ -81,4 +74,31 @@ impl QueryRunner {
     pub fn watch_rights(&self, access: &Access) -> RightsWatch {
         RightsWatch::start(&self.rights_watches, access)
     }
+}
+
+/// Starts the thread of a statement that came over HTTP, unless too many run.
+pub fn spawn_limited(
+    runner: &QueryRunner,
+    control: &Control,
+    work: impl FnOnce() + Send + 'static,
+) -> Result<()> {
+    let permit = Arc::clone(&runner.limits.http_threads)
+        .try_acquire_owned()
+        .map_err(|_| {
+            Error::new(
+                codes::CONFIGURATION_LIMIT_EXCEEDED,
+                format!("{MAX_THREADS} ad-hoc queries run already; try again later"),
+            )
+        })?;
+
+    let run = move || {
+        work();
+        drop(permit);
+    };
+    control.spawn(Box::new(run)).map_err(|error| {
+        Error::new(
+            codes::SYSTEM_ERROR,
+            format!("cannot start a thread: {error}"),
+        )
+    })
 }

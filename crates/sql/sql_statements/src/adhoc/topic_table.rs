@@ -10,8 +10,10 @@ use row_formats::{
 };
 use sql_catalog::catalog::{definition::ViewSource, relation::Target};
 use sql_runtime::{
-    cluster::sample::sample, inference::topic_named, request::failure::Failure,
-    rights::access::Access, service::Service,
+    cluster::{sample::sample, topic_names::topic_named},
+    request::failure::Failure,
+    rights::access::Access,
+    service::Service,
 };
 use std::{
     collections::{BTreeSet, VecDeque},

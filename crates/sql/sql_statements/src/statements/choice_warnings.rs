@@ -18,7 +18,7 @@ use table::source::{
 };
 
 /// Returns the warnings for giving the source `old` the settings of `new`.
-pub(crate) fn choice_warnings(
+pub fn choice_warnings(
     scope: &Scope<'_>,
     old: &ManagedConnector,
     new: &ManagedConnector,

@@ -120,7 +120,7 @@ pub(super) fn commit_below_readers(
         client
             .access
             .caller
-            .audit_step(true, || sql_plan::text::without_literals(&edit.statement));
+            .audit_step(true, || query::without_literals(&edit.statement));
     }
 
     connectors::update_replaced(client, &changed)?;
@@ -185,7 +185,7 @@ fn start_index_builds(client: &Client, committed: &Objects, edited: &Objects) {
 }
 
 /// Returns a materialized view without a definition that reads no other such view.
-pub(crate) fn next_to_define(objects: &Objects) -> Option<Relation> {
+pub fn next_to_define(objects: &Objects) -> Option<Relation> {
     let waiting = || {
         objects
             .relations
@@ -216,7 +216,7 @@ fn allows_exact_values(scope: &Scope<'_>, running: Option<&Definition>) -> Resul
 }
 
 /// `make` returns the definition with its warnings. For a plan, it creates no topic.
-pub(crate) fn define(
+pub fn define(
     scope: &Scope<'_>,
     committed: &Objects,
     mut view: Relation,
@@ -420,8 +420,7 @@ fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a Relat
     let is_declared = previous.is_none()
         && scope
             .engine()
-            .catalogue()
-            .sources()
+            .declared_sources()
             .any(|it| it.topic == topic);
     if is_declared
         || objects.by_topic(topic).is_some()
@@ -462,16 +461,18 @@ fn check_limit(scope: &Scope<'_>, view: &Relation) -> Result<()> {
 
     let views = scope.objects().running_views();
     match engine.number::<usize>(&Session::default(), QUERY_LIMIT) {
-        Some(limit) if engine.queries().count() + views.count() >= limit => Err(Error::new(
-            codes::CONFIGURATION_LIMIT_EXCEEDED,
-            format!("{QUERY_LIMIT} allows {limit} persistent queries and materialized views"),
-        )),
+        Some(limit) if engine.guest().persistent_queries().len() + views.count() >= limit => {
+            Err(Error::new(
+                codes::CONFIGURATION_LIMIT_EXCEEDED,
+                format!("{QUERY_LIMIT} allows {limit} persistent queries and materialized views"),
+            ))
+        }
         _ => Ok(()),
     }
 }
 
 /// Waits until a view equals its query. A replacement that fails is given up.
-pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
+pub fn await_rows(client: &Client, view: &Relation) -> Result<()> {
     let Client {
         relations,
         service,

@@ -36,17 +36,14 @@ pub(super) const CHECK_COLUMNS: [&str; 7] = [
 ];
 
 /// Reaches a connector with the caller's login.
-pub(crate) fn reach<'a>(
-    client: &Client,
-    connector: &'a ManagedConnector,
-) -> Result<ConnectorClient<'a>> {
+pub fn reach<'a>(client: &Client, connector: &'a ManagedConnector) -> Result<ConnectorClient<'a>> {
     client
         .relations
         .connectors
         .client(connector, Some(&client.access.caller))
 }
 
-pub(crate) fn status(client: &Client, connector: &ManagedConnector) -> Result<ManagedStatus> {
+pub fn status(client: &Client, connector: &ManagedConnector) -> Result<ManagedStatus> {
     client.control.wait(reach(client, connector)?.status())?
 }
 
@@ -333,7 +330,7 @@ fn has_no_table(action: &str) -> Error {
 }
 
 /// Connect gives a connector the rights of whoever creates it, so nobody does that for another.
-pub(crate) fn require_creator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
+pub fn require_creator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
     if scope
         .execution
         .roles()?
@@ -348,7 +345,7 @@ pub(crate) fn require_creator(scope: &Scope<'_>, connector: &ManagedConnector) -
     Err(Error::new(codes::INSUFFICIENT_PRIVILEGE, message).with_hint("Ask the owner, or drop it."))
 }
 
-pub(crate) fn require_owner(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
+pub fn require_owner(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
     if scope.execution.roles()?.owns(&connector.privileges) {
         return Ok(());
     }
@@ -360,7 +357,7 @@ pub(crate) fn require_owner(scope: &Scope<'_>, connector: &ManagedConnector) -> 
     Err(Error::new(codes::INSUFFICIENT_PRIVILEGE, message))
 }
 
-pub(crate) fn require_operator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
+pub fn require_operator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
     require_owner(scope, connector)?;
     scope
         .execution
@@ -511,7 +508,7 @@ pub(super) fn follow(client: &Client, source: &ManagedConnector) -> Result<()> {
 }
 
 /// Waits for all tables that the catalog's entry of a source chooses.
-pub(crate) fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
+pub fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
     let latest = client
         .engine()
         .objects()

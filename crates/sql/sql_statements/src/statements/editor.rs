@@ -10,7 +10,7 @@ mod query_sink;
 mod remove;
 mod revise;
 mod sink;
-pub(crate) mod source;
+pub mod source;
 mod source_choice;
 mod source_schema;
 mod source_star;
@@ -31,13 +31,13 @@ use sql_catalog::{
     engine::object_changes::{Edit, missing_schema},
 };
 use sql_runtime::{
-    inference::topic_named,
+    cluster::topic_names::topic_named,
     rights::roles::{Roles, principal_of},
 };
 use std::fmt::Display;
 use web::Operation;
 
-pub(crate) struct Editor<'a> {
+pub struct Editor<'a> {
     scope: &'a Scope<'a>,
     roles: &'a Roles,
     pub objects: Objects,
@@ -47,7 +47,7 @@ pub(crate) struct Editor<'a> {
 }
 
 impl<'a> Editor<'a> {
-    pub(crate) fn new(scope: &'a Scope<'a>) -> Result<Self> {
+    pub fn new(scope: &'a Scope<'a>) -> Result<Self> {
         // A membership that was just given must decide the owner. `roles` reports an outage.
         if scope.engine().gives_work_to_teams()
             && let Some(owners) = scope.execution.owners()
@@ -65,7 +65,7 @@ impl<'a> Editor<'a> {
     }
 
     /// Returns what has happened, in a sentence.
-    pub(crate) fn apply(&mut self, change: &Change) -> Result<String> {
+    pub fn apply(&mut self, change: &Change) -> Result<String> {
         match change {
             Change::CreateSchema {
                 name,
@@ -129,7 +129,7 @@ impl<'a> Editor<'a> {
     }
 
     /// Checks the changed catalog as a whole.
-    pub(crate) fn finish(self, statement: &str) -> Result<Edit> {
+    pub fn finish(self, statement: &str) -> Result<Edit> {
         self.check_dropped_tables()?;
         self.scope.with(&self.objects)?;
         for warning in self.warnings {
@@ -171,7 +171,7 @@ impl<'a> Editor<'a> {
             .map(|it| Relation::clone(it))
     }
 
-    pub(crate) fn require_manager(&self, view: &Relation) -> Result<()> {
+    pub fn require_manager(&self, view: &Relation) -> Result<()> {
         if self.roles.manages(&self.objects, view) {
             Ok(())
         } else {
@@ -225,7 +225,7 @@ impl<'a> Editor<'a> {
     }
 
     /// Returns the stored form of a new owner. Nobody gets the rights of another by giving them a view.
-    pub(crate) fn new_owner(&self, role: &str) -> Result<Option<String>> {
+    pub fn new_owner(&self, role: &str) -> Result<Option<String>> {
         let principal = principal_of(role);
         if !self.roles.may_act_as(&principal) {
             return Err(denied(format!("must be member of role \"{role}\"")));

@@ -3,7 +3,7 @@ use super::{
     connectors,
     editor::Editor,
     kafka_sinks, late_rows, rejected_rows,
-    routing::names_topic,
+    request::names_topic,
     scope::Scope,
     view_status::{owner, status},
 };

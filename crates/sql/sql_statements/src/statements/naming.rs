@@ -3,7 +3,7 @@ use postgres_wire::table_oid;
 use sql_catalog::catalog::objects::Objects;
 
 /// Returns the usual name for the topic of a relation, and then that name with each number.
-pub(crate) fn topic_names(
+pub fn topic_names(
     objects: &Objects,
     schema: &str,
     relation: &str,

@@ -14,8 +14,7 @@ use sql_catalog::{
 };
 use sql_relations::{running::Relations, views::define::creator::ViewCreator};
 use sql_runtime::{
-    connect_worker::Worker, context::ksql_planning::KsqlPlanning, request::failure::Failure,
-    rights::access::Access, service::Service,
+    connect_worker::Worker, request::failure::Failure, rights::access::Access, service::Service,
 };
 use std::sync::Arc;
 use table::{TopicIdentity, Writer};
@@ -24,13 +23,13 @@ use tokio::sync::OwnedMutexGuard;
 /// Who runs statements, and on which thread.
 #[derive(Clone)]
 pub struct Client {
-    pub(crate) service: Arc<Service>,
-    pub(crate) relations: Arc<Relations>,
-    pub(crate) runner: Arc<QueryRunner>,
-    pub(crate) access: Access,
+    pub service: Arc<Service>,
+    pub relations: Arc<Relations>,
+    pub runner: Arc<QueryRunner>,
+    pub access: Access,
     pub session: Arc<Session>,
-    pub(crate) control: Arc<Control>,
-    pub(crate) state: Arc<SessionState>,
+    pub control: Arc<Control>,
+    pub state: Arc<SessionState>,
 }
 
 impl Client {
@@ -57,12 +56,8 @@ impl Client {
         self.service.engine.current()
     }
 
-    pub(crate) fn view_creator(&self) -> ViewCreator<'_> {
+    pub fn view_creator(&self) -> ViewCreator<'_> {
         ViewCreator::new(&self.relations.views)
-    }
-
-    pub(crate) fn planning(&self) -> &'static dyn KsqlPlanning {
-        self.runner.planning()
     }
 
     pub(crate) fn now_ms(&self) -> i64 {
@@ -70,7 +65,7 @@ impl Client {
     }
 
     /// Whether the server takes its catalog from a file.
-    pub(crate) fn has_file(&self) -> bool {
+    pub fn has_file(&self) -> bool {
         self.service.commands.file.get().is_some()
     }
 
@@ -96,13 +91,13 @@ impl Client {
     }
 
     /// Blocks until some work has ended, or the statement is cancelled.
-    pub(crate) fn wait<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T> {
+    pub fn wait<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T> {
         let outcome = self.control.wait(Box::pin(work))?;
         outcome.map_err(|failure| error_of(&self.access, &failure))
     }
 
     /// Returns the Connect worker, with the caller's login.
-    pub(crate) fn worker(&self) -> Result<Worker> {
+    pub fn worker(&self) -> Result<Worker> {
         let Self {
             service, access, ..
         } = self;
@@ -115,7 +110,7 @@ impl Client {
         self.scope_of(self.control.own_engine(self.engine(), edits)?)
     }
 
-    pub(crate) fn scope_of(&self, engine: Arc<Engine>) -> Result<Scope<'_>> {
+    pub fn scope_of(&self, engine: Arc<Engine>) -> Result<Scope<'_>> {
         let mut execution = Execution::new(
             Arc::clone(&self.runner),
             self.access.clone(),
@@ -136,19 +131,19 @@ impl Client {
         })
     }
 
-    pub(crate) fn warn(&self, message: impl Into<String>) {
+    pub fn warn(&self, message: impl Into<String>) {
         self.control.warnings.push(message.into());
     }
 }
 
 pub struct Scope<'a> {
-    pub(crate) client: &'a Client,
-    pub(crate) execution: Arc<Execution>,
+    pub client: &'a Client,
+    pub execution: Arc<Execution>,
     pub context: Arc<Context>,
 }
 
 impl<'a> Scope<'a> {
-    pub(crate) fn engine(&self) -> &Arc<Engine> {
+    pub fn engine(&self) -> &Arc<Engine> {
         &self.execution.engine
     }
 
@@ -157,14 +152,14 @@ impl<'a> Scope<'a> {
     }
 
     /// Returns the scope after a change, if the catalog allows that.
-    pub(crate) fn with(&self, objects: &Objects) -> Result<Scope<'a>> {
+    pub fn with(&self, objects: &Objects) -> Result<Scope<'a>> {
         let edit = Edit::new("", self.objects(), objects);
         self.client
             .scope_of(Arc::clone(self.engine()).with_edits(&[edit])?)
     }
 
     /// Finds a view by its name, whether or not the caller may see it.
-    pub(crate) fn find(&self, name: &Name) -> Result<Option<Relation>> {
+    pub fn find(&self, name: &Name) -> Result<Option<Relation>> {
         let path = self.client.state.search_path();
         let Some(schema) = self.engine().schema_with(name, &path) else {
             return Ok(None);
@@ -183,7 +178,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Finds a view. What the caller may not see does not exist.
-    pub(crate) fn visible(&self, name: &Name) -> Result<Relation> {
+    pub fn visible(&self, name: &Name) -> Result<Relation> {
         match self.find(name)? {
             Some(view) if self.execution.may_see(&view)? => Ok(view),
             _ => Err(missing(name)),
@@ -233,7 +228,7 @@ impl<'a> Scope<'a> {
     }
 
     /// The same for a view that may go on with the state of a stored generation.
-    pub(crate) fn compile_after(
+    pub fn compile_after(
         &self,
         view: &Relation,
         options: &ViewOptions,

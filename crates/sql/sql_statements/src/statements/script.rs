@@ -1,25 +1,40 @@
 //! Runs a statement of PostgreSQL's dialect for an HTTP client, as a transaction of its own.
-use super::{routing::PostgresStatement, scope::Client, session::ViewSession};
-use crate::adhoc::{control::Control, http_query::spawn_limited, runner::QueryRunner};
+use super::{
+    request::{Answer, PostgresStatement},
+    scope::Client,
+    session::ViewSession,
+};
+use crate::adhoc::{
+    control::Control,
+    runner::{QueryRunner, spawn_limited},
+};
 use postgres_wire::{DATABASE, SessionState, WriteRequest, WriteVerb, codes, internal_error};
 use query::{Error, Result, SqlState, Zone};
-use sql_catalog::engine::{Response, Session};
+use sql_catalog::engine::Session;
 use sql_runtime::{
     request::{
         failure::{Failure, FailureKind},
-        reply::{StatementResponse, with_hint},
+        reply::with_hint,
     },
     rights::access::Access,
 };
 use std::{cell::RefCell, sync::Arc};
 use tokio::sync::mpsc;
 
+/// A statement that has run, and was committed.
+pub struct Completed {
+    /// With the values of the session's variables.
+    pub text: String,
+    pub answer: Answer,
+    pub warnings: Vec<String>,
+}
+
 pub async fn run(
     runner: &Arc<QueryRunner>,
     access: &Access,
     session: &Session,
     statement: PostgresStatement,
-) -> Result<StatementResponse> {
+) -> Result<Completed> {
     let text = match &statement {
         PostgresStatement::Definition(request) => request.text.clone(),
         PostgresStatement::Write { text, .. } => text.clone(),
@@ -31,16 +46,17 @@ pub async fn run(
             .and_then(|response| views.commit().map(|()| response)),
         PostgresStatement::Write { verb, text } => write(views, *verb, text),
     };
-    let (response, control) = in_session(runner, access, session, work).await?;
+    let (answer, control) = in_session(runner, access, session, work).await?;
     if !control.temporary_views.lock().is_empty() {
         return Err(Error::new(
             SqlState::FEATURE_NOT_SUPPORTED,
             "a temporary view needs a session of the PostgreSQL port",
         ));
     }
-    Ok(StatementResponse {
-        risks: std::iter::from_fn(|| control.warnings.pop()).collect(),
-        ..StatementResponse::new(&text, response)
+    Ok(Completed {
+        text,
+        answer,
+        warnings: std::iter::from_fn(|| control.warnings.pop()).collect(),
     })
 }
 
@@ -82,7 +98,7 @@ pub async fn in_session<T: Send + 'static>(
 }
 
 /// Returns the rows of RETURNING, or else the command tag.
-fn write(session: &ViewSession<'_>, verb: WriteVerb, text: &str) -> Result<Response> {
+fn write(session: &ViewSession<'_>, verb: WriteVerb, text: &str) -> Result<Answer> {
     let returned = RefCell::new(None);
     let request = WriteRequest {
         text,
@@ -99,7 +115,7 @@ fn write(session: &ViewSession<'_>, verb: WriteVerb, text: &str) -> Result<Respo
     session.client.control.warn_of_skipped_records();
 
     let Some(columns) = returned.take() else {
-        return Ok(Response::Done(verb.tag(result.count)));
+        return Ok(Answer::Done(verb.tag(result.count)));
     };
     let zone = Zone::utc();
     let mut rows = Vec::new();
@@ -113,7 +129,7 @@ fn write(session: &ViewSession<'_>, verb: WriteVerb, text: &str) -> Result<Respo
                 .collect(),
         );
     }
-    Ok(Response::Returned {
+    Ok(Answer::Returned {
         columns: columns.into_iter().map(|it| it.name).collect(),
         rows,
     })

@@ -3,7 +3,7 @@ use super::{
     connectors,
     editor::Editor,
     inspection,
-    routing::ViewRequest,
+    request::{Answer, ViewRequest},
     scope::Client,
     settlement, sink_flush,
     table_commit::{commit, mixed_transaction},
@@ -15,7 +15,7 @@ use query::{
 };
 use sql_catalog::{
     catalog::{relation::Relation, waiting_sinks::waiting_reason},
-    engine::{Response, Session, object_changes::Edit},
+    engine::{Session, object_changes::Edit},
 };
 use sql_runtime::{cluster::brokers::NOT_READY, request::dialect::DIALECT_SETTING};
 
@@ -29,26 +29,26 @@ pub struct ViewSession<'a> {
 }
 
 impl ViewSession<'_> {
-    pub fn run(&mut self, request: &ViewRequest) -> Result<Response> {
+    pub fn run(&mut self, request: &ViewRequest) -> Result<Answer> {
         let response = match &request.statement {
             Statement::Change(change) => self.change(&request.text, change)?,
-            Statement::Inspect(asked) => Response::Rows {
+            Statement::Inspect(asked) => Answer::Rows {
                 columns: inspection::columns(asked),
                 rows: inspection::rows(&self.client.scope(self.edits)?, asked)?,
             },
             Statement::Flush(name) => {
                 self.flush(name.as_ref())?;
-                Response::Done("Up to date.".to_owned())
+                Answer::Done("Up to date.".to_owned())
             }
-            Statement::Rewind(name, time) => Response::Done(self.refresh_table(name, Some(time))?),
+            Statement::Rewind(name, time) => Answer::Done(self.refresh_table(name, Some(time))?),
             Statement::Refresh(Subject::Table(name)) if self.is_written_table(name)? => {
-                Response::Done(self.refresh_table(name, None)?)
+                Answer::Done(self.refresh_table(name, None)?)
             }
-            Statement::Refresh(subject) => Response::Done(connectors::refresh(
+            Statement::Refresh(subject) => Answer::Done(connectors::refresh(
                 &self.client.scope(self.edits)?,
                 subject,
             )?),
-            Statement::Settle(decision, name) => Response::Rows {
+            Statement::Settle(decision, name) => Answer::Rows {
                 columns: settlement::COLUMNS.into(),
                 rows: settlement::run(&self.client, self.edits, *decision, name)?,
             },
@@ -63,7 +63,7 @@ impl ViewSession<'_> {
     }
 
     /// Runs a statement of ksqlDB's dialect, which acts at once.
-    pub(crate) fn run_in_ksql(&self, statement: &str) -> Result<()> {
+    pub fn run_in_ksql(&self, statement: &str) -> Result<()> {
         let client = &self.client;
         // The text has the values of all variables already.
         let mut session = Session {
@@ -75,12 +75,10 @@ impl ViewSession<'_> {
 
         let running = client
             .runner
-            .ksql()
+            .guest()
             .run(&client.access, statement, &mut session);
-        for response in client.wait(running)? {
-            for warning in response.warning_messages() {
-                client.warn(warning);
-            }
+        for warning in client.wait(running)? {
+            client.warn(warning);
         }
         Ok(())
     }
@@ -108,7 +106,7 @@ impl ViewSession<'_> {
         commit(&self.client, std::mem::take(self.edits), &transaction)
     }
 
-    fn change(&mut self, text: &str, change: &Change) -> Result<Response> {
+    fn change(&mut self, text: &str, change: &Change) -> Result<Answer> {
         let bytes: usize = self.edits.iter().map(|it| it.statement.len()).sum();
         if self.edits.len() >= MAX_STATEMENTS || bytes + text.len() > MAX_TEXT_BYTES {
             let message = format!(
@@ -137,11 +135,11 @@ impl ViewSession<'_> {
             ));
         }
         self.edits.push(edit);
-        Ok(Response::Done(message))
+        Ok(Answer::Done(message))
     }
 
     /// Fails unless all servers can apply a command about schemas and views.
-    pub(crate) fn check_servers(&self) -> Result<()> {
+    pub fn check_servers(&self) -> Result<()> {
         let Client {
             service, access, ..
         } = &self.client;

@@ -139,8 +139,7 @@ fn topics_for(scope: &Scope<'_>, view: &Relation) -> Result<TableTopics> {
             || scope.objects().dropped.contains_key(topic)
             || scope
                 .engine()
-                .catalogue()
-                .sources()
+                .declared_sources()
                 .any(|it| it.topic == topic)
     };
 

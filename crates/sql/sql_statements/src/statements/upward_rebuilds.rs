@@ -75,7 +75,7 @@ pub(super) fn note_layout(
 }
 
 /// Whether the latest definition of a view no longer fits the readers of its committed one.
-pub(crate) fn outdates_readers(committed: &Objects, view: &Relation) -> bool {
+pub fn outdates_readers(committed: &Objects, view: &Relation) -> bool {
     let running = committed
         .relations
         .get(&view.id)
@@ -160,7 +160,7 @@ fn lowest_paused(objects: &Objects, ids: &BTreeSet<RelationId>) -> Option<Relati
 }
 
 /// Returns a plain view with the types that it has in this engine, if the caller may read it.
-pub(crate) fn follow_types(
+pub fn follow_types(
     client: &Client,
     engine: &Arc<Engine>,
     id: RelationId,
@@ -267,7 +267,7 @@ pub(super) fn await_readers(client: &Client, readers: &[RelationId]) -> Result<(
 }
 
 /// Returns the engine in which each replacement has taken the place of its view.
-pub(crate) fn after_swaps(mut engine: Arc<Engine>) -> Result<Arc<Engine>> {
+pub fn after_swaps(mut engine: Arc<Engine>) -> Result<Arc<Engine>> {
     for view in Arc::clone(&engine).objects().relations.values() {
         if view.replacement().is_some() {
             let mut swapped = Relation::clone(view);
@@ -278,7 +278,7 @@ pub(crate) fn after_swaps(mut engine: Arc<Engine>) -> Result<Arc<Engine>> {
     Ok(engine)
 }
 
-pub(crate) fn with_view(engine: Arc<Engine>, view: Relation) -> Result<Arc<Engine>> {
+pub fn with_view(engine: Arc<Engine>, view: Relation) -> Result<Arc<Engine>> {
     let mut objects = engine.objects().clone();
     objects.put(view);
     let edit = Edit::new("", engine.objects(), &objects);

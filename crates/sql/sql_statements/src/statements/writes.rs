@@ -26,14 +26,13 @@ use postgres_wire::{
     Context, Database, WriteDescription, WriteRequest, WriteTarget, WriteVerb, codes,
 };
 use query::{
-    Environment, Error, Result, SqlState, Table, Type,
+    Environment, Error, Result, SqlState, Table, Type, without_literals,
     write::{self, ColumnRules, Rules, Write, WriteResult},
 };
 use sql_catalog::{
     catalog::{relation::Relation, stored_table::StoredTable},
     engine::{Session, object_changes::Edit},
 };
-use sql_plan::text::without_literals;
 use sql_relations::relations::tables::transaction::{TableChanges, TableTransaction};
 use std::{
     sync::Arc,

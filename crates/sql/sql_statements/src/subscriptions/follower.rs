@@ -167,14 +167,14 @@ pub(super) fn visible_columns(view: &Relation) -> Vec<(usize, Column)> {
         .collect()
 }
 
-pub(super) fn dropped(view: &Relation) -> Error {
+pub fn dropped(view: &Relation) -> Error {
     Error::new(
         SqlState::UNDEFINED_TABLE,
         format!("the {} {} has been dropped", view.noun(), view.full_name()),
     )
 }
 
-pub(super) fn changed(view: &Relation) -> Error {
+pub fn changed(view: &Relation) -> Error {
     let message = format!("the definition of {} has changed", view.full_name());
     Error::new(codes::SERIALIZATION_FAILURE, message).with_hint("Subscribe again.")
 }

@@ -15,15 +15,13 @@ use query::{
     Column, Direction, Error, Result, Type, Value,
     definition::{Subscribe, SubscriptionStart},
 };
-use sql_catalog::catalog::objects::Objects;
-use sql_catalog::catalog::{errors::system_error, relation::Relation};
+use sql_catalog::catalog::{errors::system_error, objects::Objects, relation::Relation};
 use sql_runtime::{
     request::{
         dialect::words_of,
-        reply::{RowOrder, Warnings},
+        reply::{MAX_BUFFERED_ROWS, RowOrder, Warnings},
     },
     rights::{access::Access, user_limits::Activity},
-    runtime::selects::MAX_BUFFERED_ROWS,
 };
 use std::{cell::Cell, sync::Arc, time::Instant};
 use tokio::sync::{mpsc, oneshot};

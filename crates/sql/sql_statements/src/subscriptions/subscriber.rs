@@ -7,7 +7,8 @@ use crate::adhoc::execution::Execution;
 use query::{Result, Value, algebra::row_bytes};
 use sql_catalog::catalog::relation::Relation;
 use sql_runtime::{
-    request::reply::Warnings, rights::access::Access, runtime::results::LARGE_ROW_BYTES,
+    request::reply::{LARGE_ROW_BYTES, Warnings},
+    rights::access::Access,
 };
 use std::{
     cell::Cell,

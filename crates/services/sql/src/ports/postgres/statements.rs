@@ -1,10 +1,20 @@
 //! Describes and runs the statements of ksqlDB's dialect, subscriptions among them.
 use super::results;
-use crate::server::Server;
-use ksql::planner::KsqlPlanner;
+use crate::{guest::tables::columns_of, server::Server};
+use ksql::{
+    inference::unknown_sources,
+    planner::KsqlPlanner,
+    request::{
+        failure::ExecutionError,
+        reply::{Item, LateFailure, Reply, StatementResponse},
+        statement::{ClassifiedStatement, KsqlText, StatementKind, offset_of},
+    },
+    rights::required,
+    state::{KsqlEngine, Response, Selection, StatementError},
+};
 use postgres_wire::{Description, Event, Rows, Subscription, codes};
 use query::{Column, Error, Result, SqlState, Type, Value};
-use sql_catalog::engine::{Response, Selection, Session, StatementError};
+use sql_catalog::engine::Session;
 use sql_plan::{
     catalogue::Schema,
     postgres::KsqlValue,
@@ -12,19 +22,15 @@ use sql_plan::{
 };
 use sql_runtime::{
     cluster::interface::BoxFuture,
-    inference::unknown_sources,
     request::{
         dialect::{Dialect, reads_records},
-        failure::{ExecutionError, Failure, FailureKind},
-        reply::{Item, LateFailure, Reply, StatementResponse, Warnings},
-        statement::{ClassifiedStatement, KsqlText, StatementKind, offset_of},
+        failure::{Failure, FailureKind},
+        reply::Warnings,
     },
-    rights::required,
 };
 use sql_statements::adhoc::{
     control::{Control, error_of},
     rights_watch::RightsWatch,
-    tables::columns_of,
 };
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use tokio::{sync::mpsc::error::TryRecvError, time::timeout};
@@ -64,7 +70,13 @@ impl EngineCall<'_> {
     /// Whether the session wants ksqlDB's dialect for a query without EMIT.
     pub(super) fn takes_query(&self, query: &str) -> bool {
         let engine = self.server.components.engine.current();
-        let is_declared = |name: &str| engine.catalogue().source(&name.to_uppercase()).is_some();
+        let is_declared = |name: &str| {
+            engine
+                .ksql()
+                .catalogue()
+                .source(&name.to_uppercase())
+                .is_some()
+        };
 
         // Drivers and tools send `SELECT 1` and queries on the catalog, whatever a person chose.
         Dialect::chosen(&engine, self.session) == Some(Dialect::Ksql)
@@ -276,7 +288,7 @@ impl EngineCall<'_> {
     /// Hands the rows of a push query to the connection. Those of PRINT have `default_columns`.
     fn follow(
         &mut self,
-        reply: Reply<sql_runtime::request::reply::Rows>,
+        reply: Reply<ksql::request::reply::Rows>,
         is_table: bool,
         default_columns: Vec<Column>,
     ) -> Rows {
@@ -327,7 +339,7 @@ fn located(code: SqlState, cause: &text::Error, text: &str) -> Error {
 
 /// A push query or PRINT.
 struct PushQuery {
-    rows: sql_runtime::request::reply::Rows,
+    rows: ksql::request::reply::Rows,
     is_table: bool,
     control: Arc<Control>,
     rights: RightsWatch,

@@ -4,7 +4,7 @@ use super::{
     results,
     statements::{EngineCall, with_semicolon},
 };
-use ksql::planner::Planning;
+use crate::routing::{Route, Router};
 use postgres_wire::{Description, Rows, SessionState, WriteTarget};
 use query::{
     Column, Error, Result, SqlState, Type,
@@ -12,13 +12,13 @@ use query::{
 };
 use sql_catalog::{
     catalog::relation::Relation,
-    engine::{Engine, Response, object_changes::Edit},
+    engine::{Engine, object_changes::Edit},
 };
 use sql_runtime::request::dialect::Dialect;
 use sql_statements::{
     statements::{
         inspection,
-        routing::{PostgresStatement, Route, Router, ViewRequest},
+        request::{Answer, PostgresStatement, ViewRequest},
         scope::Client,
         session::ViewSession,
         settlement,
@@ -85,7 +85,7 @@ impl StatementCall<'_> {
         }
 
         let rows = match self.views().run(&request)? {
-            Response::Rows { rows, .. } => rows,
+            Answer::Rows { rows, .. } => rows,
             _ => Vec::new(),
         };
         Ok(Rows::Complete(
@@ -169,7 +169,6 @@ impl StatementCall<'_> {
 
     fn router<'e>(&'e self, engine: &'e Engine) -> Router<'e> {
         Router {
-            planning: &Planning,
             engine,
             session: self.ksql.session,
             search_path: self.state.search_path(),

@@ -1,12 +1,12 @@
 //! The routes of `mainstem sql plan`, `apply` and `export`.
 use super::{RestResult, body, load::in_session};
-use crate::server::Server;
+use crate::{
+    deployment::{HEADLESS, Report, Request, apply_file, plan_file},
+    export::{self, Export},
+    server::Server,
+};
 use axum::{Json, body::Bytes, http::HeaderMap};
 use sql_runtime::request::failure::Failure;
-use sql_statements::{
-    deployment::{HEADLESS, Report, Request},
-    statements::export::Export,
-};
 use web::{Need, Operation, Routes};
 
 pub(super) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
@@ -18,7 +18,7 @@ pub(super) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
 
 async fn plan(mut server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Report>> {
     let request = accept(&mut server, body(&headers, &bytes)?).await?;
-    in_session(&server, move |session| session.plan_file(&request)).await
+    in_session(&server, move |session| plan_file(session, &request)).await
 }
 
 async fn apply(mut server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Report>> {
@@ -36,12 +36,12 @@ async fn apply(mut server: Server, headers: HeaderMap, bytes: Bytes) -> RestResu
             ));
         }
     }
-    in_session(&server, move |session| session.apply_file(&request)).await
+    in_session(&server, move |session| apply_file(session, &request)).await
 }
 
 async fn export(server: Server) -> RestResult<Json<Export>> {
     server.components.commands.ready().await?;
-    in_session(&server, |session| session.client.export()).await
+    in_session(&server, |session| export::export(&session.client)).await
 }
 
 async fn accept(server: &mut Server, mut request: Request) -> RestResult<Request> {

@@ -1,6 +1,7 @@
 //! Merges the items of a query with its warnings, so that all warnings come before the last item.
 
-use sql_runtime::request::reply::{Item, Rows, Warnings};
+use ksql::request::reply::{Item, Rows};
+use sql_runtime::request::reply::Warnings;
 use tokio::sync::mpsc::error::TryRecvError;
 
 pub(super) enum Message {

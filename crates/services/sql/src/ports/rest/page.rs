@@ -12,9 +12,9 @@ use super::{RestResult, Statements, body};
 use crate::server::Server;
 use axum::{Json, body::Bytes, http::HeaderMap};
 use check::CheckResult;
+use ksql::{request::statement::KsqlText, rights::checks::visible_names};
 use serde_json::{Value, json};
 use sql_plan::{functions::Functions, text};
-use sql_runtime::request::statement::KsqlText;
 use std::{collections::BTreeSet, sync::Arc};
 use web::{Need, Routes};
 
@@ -112,7 +112,7 @@ async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> 
 /// candidates.
 async fn complete(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
-    let names = server.access.visible_names().await?;
+    let names = visible_names(&server.access).await?;
     let functions: Vec<String> = Functions::built_in()
         .iter()
         .map(|function| function.name.to_uppercase())

@@ -2,9 +2,9 @@
 use super::messages::{Message, Messages};
 use axum::body::{Body, Bytes};
 use futures_util::{StreamExt as _, stream};
+use ksql::request::reply::{Item, LateFailure, Reply, Rows};
 use serde_json::json;
 use sql_plan::catalogue::Schema;
-use sql_runtime::request::reply::{Item, LateFailure, Reply, Rows};
 use sql_topology::{
     format::json::{Dates, write, write_text},
     topology::ResultRow,

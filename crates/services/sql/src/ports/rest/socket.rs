@@ -14,10 +14,10 @@ use axum::{
     http::HeaderMap,
     response::Response,
 };
-use ksql::{entities::fields, reading::transient::SelectOptions};
+use ksql::{entities::fields, reading::transient::SelectOptions, request::reply::Item};
 use serde::Deserialize;
 use sql_catalog::engine::Session;
-use sql_runtime::request::{failure::Failure, reply::Item};
+use sql_runtime::request::failure::Failure;
 
 /// Maximum length of the reason in a close frame (RFC 6455).
 const MAX_REASON_BYTES: usize = 123;

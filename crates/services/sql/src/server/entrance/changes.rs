@@ -1,20 +1,18 @@
 //! Gives a subscription with moments the form of a push query, for HTTP clients.
 use super::cell_form;
-use ksql::reading::transient::SelectOptions;
+use crate::http_query::{CellForm, schema_of};
+use ksql::{
+    reading::transient::SelectOptions,
+    request::reply::{Item, Reply, Rows},
+    runtime::{results::memory_of_row, selects::Selects},
+};
 use postgres_wire::internal_error;
 use query::{Result, Zone};
 use sql_runtime::{
-    request::reply::{Item, Reply, Rows},
+    request::reply::{LARGE_ROW_BYTES, MAX_BUFFERED_ROWS},
     rights::access::Access,
-    runtime::{
-        results::{LARGE_ROW_BYTES, memory_of_row},
-        selects::{MAX_BUFFERED_ROWS, Selects},
-    },
 };
-use sql_statements::{
-    adhoc::http_query::{CellForm, schema_of},
-    subscriptions::start::Subscription,
-};
+use sql_statements::subscriptions::start::Subscription;
 use sql_topology::topology::ResultRow;
 use tokio::{runtime::Handle, sync::mpsc};
 

@@ -1,16 +1,15 @@
 //! Moves the queries of a headless service into the catalog, when its file first needs one.
 use crate::server::components::Components;
 use ksql::{
-    headless::HeadlessScript, persistent::guarantee::Guarantees, statements::validation::Validator,
+    commands::write_command,
+    headless::HeadlessScript,
+    persistent::guarantee::Guarantees,
+    request::script::{needs_catalog, with_variables},
+    state::{KsqlEngine, new_engine},
+    statements::validation::Validator,
 };
-use sql_catalog::engine::Engine;
 use sql_runtime::{
-    context::shared_engine::SharedEngine,
-    request::{
-        failure::Failure,
-        script::{needs_catalog, with_variables},
-    },
-    rights::access::Access,
+    context::shared_engine::SharedEngine, request::failure::Failure, rights::access::Access,
 };
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::Instant;
@@ -66,14 +65,14 @@ pub(super) async fn take_over(
             {
                 break;
             }
-            commands
-                .write(
-                    &access,
-                    &write.command.statement,
-                    write.clone(),
-                    present.next_offset(),
-                )
-                .await?;
+            write_command(
+                commands,
+                &access,
+                &write.command.statement,
+                write.clone(),
+                present.next_offset(),
+            )
+            .await?;
         }
     }
     Ok(())
@@ -82,10 +81,10 @@ pub(super) async fn take_over(
 /// Returns what plans a file as a server without a catalog does.
 fn on_empty_engine(components: &Components) -> HeadlessScript {
     let environment = Arc::clone(&components.environment);
-    let mut engine = Engine::new(environment.settings.clone())
+    let mut engine = new_engine(environment.settings.clone())
         .with_registry(environment.host.registry.clone())
-        .with_library(components.engine.current().library().cloned());
-    engine.is_headless = true;
+        .with_library(components.engine.current().ksql().library().cloned());
+    engine.ksql_mut().is_headless = true;
     let engine = Arc::new(SharedEngine::new(engine));
 
     let guarantees = Arc::new(Guarantees {

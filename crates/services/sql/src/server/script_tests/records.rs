@@ -1,13 +1,13 @@
 //! Runs ksqlDB's assertions, which compare one record after the other, on a temporary broker.
 use super::TestRun;
 use client::Cluster;
-use ksql::tester::Judge;
+use ksql::{request::script::with_variables, state::KsqlEngine, tester::Judge};
 use schema::registry::Memory;
 use sql_catalog::catalog::errors::system_error;
 use sql_plan::text::{self, ParsedStatement, Statement};
 use sql_runtime::{
     cluster::{brokers::extent, range::RangeReader},
-    request::{failure::Failure, script::with_variables},
+    request::failure::Failure,
 };
 use sql_statements::statements::script::failure;
 use std::{
@@ -81,7 +81,7 @@ impl TestRun<'_> {
         };
 
         for (name, recording) in &mut self.recordings {
-            let Some(source) = engine.catalogue().source(name) else {
+            let Some(source) = engine.ksql().catalogue().source(name) else {
                 continue;
             };
             let read = async {

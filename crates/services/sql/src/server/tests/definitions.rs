@@ -1,17 +1,15 @@
 //! What the editor and the planner of deployments decide. No case commits, so they share a catalog.
 use super::broker::{Node, quick_broker};
-use ksql::planner::Planning;
+use crate::{
+    deployment::{Request, apply_file, plan_file},
+    routing::{Route, Router},
+};
 use query::Result;
 use sql_catalog::{catalog::relation::Relation, engine::Session};
 use sql_plan::text;
 use sql_runtime::request::dialect::Dialect;
-use sql_statements::{
-    deployment::Request,
-    statements::{
-        routing::{PostgresStatement, Route, Router},
-        script::in_session,
-        session::ViewSession,
-    },
+use sql_statements::statements::{
+    request::PostgresStatement, script::in_session, session::ViewSession,
 };
 use std::sync::Arc;
 
@@ -151,7 +149,7 @@ fn an_alias_is_stored_as_earlier_releases_spell_it_and_changes_nothing() {
 
     with_catalog(|session| {
         let file = |statements: &str| format!("{FILE}{statements}");
-        session.apply_file(&request(&file(ALIASES))).unwrap();
+        apply_file(session, &request(&file(ALIASES))).unwrap();
 
         let engine = session.client.engine();
         let names = |topic: &str| {
@@ -183,7 +181,7 @@ fn with_catalog(test: fn(&mut ViewSession<'_>)) {
         .unwrap();
 
     let work = move |session: &mut ViewSession<'_>| {
-        session.apply_file(&request(FILE))?;
+        apply_file(session, &request(FILE))?;
         test(session);
         Ok(())
     };
@@ -210,12 +208,7 @@ fn edit(session: &mut ViewSession<'_>, script: &str) -> Result<String> {
     let before = session.client.engine();
     let mut after = Arc::clone(&before);
     for piece in text::split(script).statements {
-        let router = Router::for_http(
-            &Planning,
-            &after,
-            &session.client.session,
-            Dialect::Postgres,
-        );
+        let router = Router::for_http(&after, &session.client.session, Dialect::Postgres);
         let Route::Postgres(PostgresStatement::Definition(request)) = router.route(piece)? else {
             panic!("{piece} is not for the editor");
         };
@@ -238,7 +231,7 @@ fn edit(session: &mut ViewSession<'_>, script: &str) -> Result<String> {
 }
 
 fn plan(session: &ViewSession<'_>, file: &str) -> Result<String> {
-    let report = session.plan_file(&request(file))?;
+    let report = plan_file(session, &request(file))?;
     let changes = report.changes.iter().map(|it| {
         let loss = if it.loss.is_some() { " (loss)" } else { "" };
         format!("{:?} {}{loss}", it.action, it.object)

@@ -9,6 +9,7 @@ use client::{
     consumer, producer,
     protocol::ApiKey,
 };
+use ksql::state::KsqlEngine;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use testkit::{Fate, Proxy};
 
@@ -18,6 +19,7 @@ impl Node {
     fn guarantee_of(&self, name: &str) -> Option<String> {
         let engine = self.server.components.engine.current();
         let (id, _) = engine
+            .ksql()
             .queries()
             .find(|(_, query)| query.plan.sink == name)
             .unwrap();
@@ -134,6 +136,7 @@ fn new_queries_are_exactly_once_unless_a_setting_says_otherwise() {
             .components
             .engine
             .current()
+            .ksql()
             .queries()
             .any(|(id, _)| id == "CSAS_COPY_2"),
         "markers count in the ids of queries"
@@ -267,6 +270,7 @@ fn of_two_servers_that_create_the_same_stream_one_is_refused() {
             .components
             .engine
             .current()
+            .ksql()
             .broken()
             .next()
             .is_none()

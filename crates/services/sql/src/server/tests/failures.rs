@@ -4,7 +4,10 @@ use super::{
     broker::{Node, quick_broker},
     *,
 };
-use ksql::planner::KsqlPlanner;
+use ksql::{
+    planner::KsqlPlanner,
+    state::{KsqlEngine, new_engine},
+};
 use schema::registry::{Definition, Version};
 use sql_catalog::engine::Engine;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
@@ -443,7 +446,7 @@ async fn a_headless_server_declares_its_streams_during_an_outage_of_the_registry
 #[test]
 fn no_command_lacks_its_reader_schema_because_of_an_outage() {
     let registry = Arc::new(Flaky::default());
-    let mut engine = Engine::new([].into()).with_registry(Some(registry.clone()));
+    let mut engine = new_engine([].into()).with_registry(Some(registry.clone()));
     let text = "CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, value_format='AVRO');";
     let parsed = sql_plan::text::parse(text).unwrap().remove(0);
     let prepare = |engine: &Engine| {
@@ -466,7 +469,7 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
         reason: "is away".to_owned(),
     }));
     assert!(prepare(&engine).unwrap_err().contains("subject s-value"));
-    engine.is_headless = true;
+    engine.ksql_mut().is_headless = true;
     assert_eq!(prepare(&engine), Ok(()));
 }
 

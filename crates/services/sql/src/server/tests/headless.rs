@@ -7,6 +7,7 @@ use client::admin::{
     AclBinding, AclOperation, AclPermission, AclResourceType, ConfigChange, PatternType, Resource,
     ResourcePattern,
 };
+use ksql::state::KsqlEngine;
 use sql_catalog::engine::{KEEPS_HISTORIES, RESULT_RETENTION};
 use testkit::TestBroker;
 
@@ -219,6 +220,7 @@ async fn a_function_in_the_file_changes_no_query_id() {
             .components
             .engine
             .current()
+            .ksql()
             .queries()
             .map(|(id, _)| id)
             .collect::<Vec<_>>(),
@@ -262,6 +264,7 @@ async fn only_a_join_without_earlier_state_waits_for_all_sources() {
         };
         assert_eq!(
             engine
+                .ksql()
                 .queries()
                 .map(|(id, _)| id)
                 .filter(waits)

@@ -3,8 +3,8 @@ use super::{
     broker::{Node, quick_broker},
     stored_definitions::{in_new_session, run},
 };
+use crate::deployment::{Request, plan_file};
 use client::{Admin, TopicPartition};
-use sql_statements::deployment::Request;
 
 const FIRST: &str = "CREATE MATERIALIZED VIEW total AS SELECT count(*) AS n FROM clicks;";
 const SECOND: &str = "CREATE MATERIALIZED VIEW total AS SELECT sum(id) AS n FROM clicks;";
@@ -45,7 +45,7 @@ fn a_plan_foresees_that_a_kept_generation_resumes() {
         script: FIRST.to_owned(),
         ..Request::default()
     };
-    let report = in_new_session(&node, move |session| session.plan_file(&request));
+    let report = in_new_session(&node, move |session| plan_file(session, &request));
     let changes = report
         .changes
         .iter()

@@ -1,7 +1,8 @@
 //! Joins and groups over topics whose producers partition keys in different ways.
 use super::{broker::Node, *};
 use client::{Admin, Partitioner, Producer, producer};
-use sql_runtime::{cluster::kafka, runtime::applications::Instance};
+use ksql::runtime::instance::Instance;
+use sql_runtime::cluster::kafka;
 use testkit::TestBroker;
 
 /// librdkafka's default, and so kcat's.

@@ -1,6 +1,6 @@
 //! Every definition that a command stores comes back byte for byte.
 use super::broker::{Node, quick_broker};
-use ksql::planner::Planning;
+use crate::routing::{Route, Router};
 use query::Result;
 use serde_json::{Deserializer, Value, json};
 use sql_catalog::{
@@ -10,9 +10,7 @@ use sql_catalog::{
 use sql_plan::text;
 use sql_runtime::request::dialect::Dialect;
 use sql_statements::statements::{
-    routing::{PostgresStatement, Route, Router},
-    script::in_session,
-    session::ViewSession,
+    request::PostgresStatement, script::in_session, session::ViewSession,
 };
 use std::{
     collections::BTreeSet,
@@ -202,12 +200,7 @@ pub(super) fn in_new_session<T: Send + 'static>(
 pub(super) fn run(session: &mut ViewSession<'_>, script: &str) -> Result<()> {
     for piece in text::split(script).statements {
         let engine = session.client.engine();
-        let router = Router::for_http(
-            &Planning,
-            &engine,
-            &session.client.session,
-            Dialect::Postgres,
-        );
+        let router = Router::for_http(&engine, &session.client.session, Dialect::Postgres);
         let Route::Postgres(PostgresStatement::Definition(request)) = router.route(piece)? else {
             panic!("{piece} is not for the editor");
         };

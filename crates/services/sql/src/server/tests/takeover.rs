@@ -5,6 +5,7 @@ use super::{
     *,
 };
 use client::{Admin, TopicPartition, admin::CommittedOffset};
+use ksql::state::KsqlEngine;
 use serde_json::json;
 
 const APPLICATION: &str = "_confluent-ksql-default_query_Q_1";
@@ -319,6 +320,7 @@ fn state_that_kcat_has_partitioned_stays_until_a_join_would_miss_rows() {
             .components
             .engine
             .current()
+            .ksql()
             .queries()
             .next()?
             .1

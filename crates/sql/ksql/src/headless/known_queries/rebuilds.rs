@@ -3,13 +3,18 @@
 //! Such a query is stored with its predecessor. Each start begins that rebuild anew in the engine,
 //! and then replays the commands that have ended its phases, which a topic of their own keeps.
 use super::{Identity, KnownQueries, KnownQuery, LASTING_CHOICES, encoded};
-use crate::{persistent::guarantee::Guarantees, planner::KsqlPlanner, rebuilds::find_obstacle};
-use serde::{Deserialize, Serialize};
-use sql_catalog::engine::{
-    Command, Engine, RESULT_RETENTION, Write,
-    rebuild::{Handover, Phase, Request},
-    rebuilt_id,
+use crate::{
+    persistent::guarantee::Guarantees,
+    planner::KsqlPlanner,
+    rebuilds::find_obstacle,
+    state::{
+        Command, Write,
+        rebuild::{Handover, Phase, Request, rewind_to_rebuild},
+        rebuilt_id,
+    },
 };
+use serde::{Deserialize, Serialize};
+use sql_catalog::engine::{Engine, RESULT_RETENTION};
 use sql_plan::{
     plan::{DdlCommand, Plan, QueryPlan, upgraded},
     text::{Error, SourceKind},
@@ -227,13 +232,13 @@ impl KnownQueries {
             {
                 return Err(refusal(&known.statement, &reason));
             }
-            engine
-                .rewind_to_rebuild(
-                    &old.query.command_like(command),
-                    command,
-                    old.request.clone(),
-                )
-                .map_err(|error| Failure::statement(&known.statement, &error))?;
+            rewind_to_rebuild(
+                engine,
+                &old.query.command_like(command),
+                command,
+                old.request.clone(),
+            )
+            .map_err(|error| Failure::statement(&known.statement, &error))?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Deletes what an ended query or a completed rebuild has left in the cluster.
 use super::{Shared, staging_topic};
+use crate::state::is_generated_id;
 use client::{Admin, ErrorCode};
-use sql_catalog::engine::is_generated_id;
 use sql_runtime::runtime::applications::REBUILT;
 use std::time::Duration;
 

@@ -1,9 +1,8 @@
 //! Pure: what the stored settings of a query, and its role in a rebuild, mean for its rows and
 //! its time.
 use super::Settings;
-use sql_catalog::engine::{
-    CURRENT_TABLES, DEAD_LETTER_TOPIC, KEEPS_HISTORIES, find_setting, rebuild::Role,
-};
+use crate::state::rebuild::Role;
+use sql_catalog::engine::{CURRENT_TABLES, DEAD_LETTER_TOPIC, KEEPS_HISTORIES, find_setting};
 use sql_plan::plan::Step;
 use sql_topology::topology::{Destination, FailedRows, RowRules};
 use std::time::Duration;

@@ -9,6 +9,13 @@ use crate::{
         start_offsets,
         takeover::{Prepared, Takeover},
     },
+    rights::required::of_running,
+    runtime::{failure_policy::FailurePolicy, instance::Instance, observer::Observer},
+    state::{
+        aggregate_options,
+        flows::sink_topic,
+        rebuild::{REPLACED_QUERY, Role},
+    },
     watermarks::{only_repartitions, retimes_results},
 };
 use client::Admin;
@@ -16,10 +23,7 @@ use parking_lot::Mutex;
 use sql_catalog::{
     catalog::errors::explain,
     engine::{
-        AWAITS_ALL_SOURCES, KEEPS_HISTORIES, NewTopic, Ownership, WATERMARK_MODE,
-        aggregate_options, find_setting,
-        flows::sink_topic,
-        rebuild::{REPLACED_QUERY, Role},
+        AWAITS_ALL_SOURCES, KEEPS_HISTORIES, NewTopic, Ownership, WATERMARK_MODE, find_setting,
     },
 };
 use sql_plan::plan::QueryPlan;
@@ -29,11 +33,8 @@ use sql_runtime::{
         kafka::KafkaCluster,
         topic_settings::visible_settings,
     },
-    rights::{owner::OwnerRights, required::of_running},
-    runtime::{
-        applications::Instance, failure_policy::FailurePolicy, observer::Observer,
-        outage::RegistryWait,
-    },
+    rights::owner::OwnerRights,
+    runtime::outage::RegistryWait,
 };
 use std::{
     sync::{

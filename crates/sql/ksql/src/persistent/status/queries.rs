@@ -1,14 +1,16 @@
 //! Merges what all servers know about a persistent query, for SHOW QUERIES and EXPLAIN. An error on
 //! one server is the query's.
-use super::LEVEL_FIELD;
-use super::{QUERIES_PATH, ServiceStatus};
-use crate::persistent::applications::Phase;
+use super::{LEVEL_FIELD, QUERIES_PATH, ServiceStatus};
+use crate::{
+    persistent::applications::Phase,
+    rights::{checks::may_read_stores, required},
+    state::{KsqlEngine, QueryState, QueryStatus, RebuildStatus, Response},
+};
 use client::protocol::release::OWN_LEVEL;
 use serde_json::{Map, Value, json};
-use sql_catalog::engine::{QueryState, QueryStatus, RebuildStatus, Response};
 use sql_runtime::{
     request::failure::Failure,
-    rights::{access::Access, credentials::PeerCredentials, required},
+    rights::{access::Access, credentials::PeerCredentials},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +19,7 @@ impl ServiceStatus {
     pub fn own_queries(&self, access: &Access) -> Value {
         let mut queries = Map::new();
         let applications = self.queries.applications();
-        for (id, query) in self.engine.current().queries() {
+        for (id, query) in self.engine.current().ksql().queries() {
             let mut entry = json!({ "state": query.state.name() });
             if let Some(observer) = self.queries.observer(id) {
                 for (kind, count) in observer.counts() {
@@ -57,14 +59,14 @@ impl ServiceStatus {
         let mut visible = Map::new();
 
         let mut rights = Vec::new();
-        for (id, _) in engine.queries() {
+        for (id, _) in engine.ksql().queries() {
             for read in required::of_stores(&engine, id) {
                 rights.extend([describing(&read), read]);
             }
         }
         let missing = BTreeSet::from_iter(access.missing_rights(rights).await?);
 
-        for (id, query) in engine.queries() {
+        for (id, query) in engine.ksql().queries() {
             let reads = required::of_stores(&engine, id);
             if reads.iter().any(|read| missing.contains(&describing(read))) {
                 continue;
@@ -149,7 +151,7 @@ async fn visible(access: &Access, rebuild: Option<RebuildStatus>) -> Option<Rebu
     let mut rebuild = rebuild?;
     if let Some(error) = &mut rebuild.error
         && !matches!(
-            Box::pin(access.may_read_stores(&rebuild.query_id)).await,
+            Box::pin(may_read_stores(access, &rebuild.query_id)).await,
             Ok(true)
         )
     {

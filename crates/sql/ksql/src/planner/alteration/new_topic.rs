@@ -1,6 +1,9 @@
 //! Lists the statements that move a result to a new topic, together with the queries that use it.
-use crate::planner::KsqlPlanner;
-use sql_catalog::engine::{QueryState, Topics, Write, rebuild::Handover};
+use crate::{
+    planner::KsqlPlanner,
+    state::{KsqlEngine, QueryState, Write, rebuild::Handover},
+};
+use sql_catalog::engine::Topics;
 use sql_plan::{
     plan::{QueryPlan, Step},
     text::{Expression, Property, RebuildClause, quoted_if_needed},
@@ -14,6 +17,7 @@ impl KsqlPlanner<'_> {
     pub(in crate::planner) fn users_of(&self, query: &QueryPlan) -> Vec<&QueryPlan> {
         let others = self
             .engine
+            .ksql()
             .plans()
             .filter(|it| it.query_id != query.query_id);
         let mut users: Vec<_> = others
@@ -26,6 +30,7 @@ impl KsqlPlanner<'_> {
     /// Whether a query shows that it makes no progress.
     pub(super) fn is_halted(&self, id: &str) -> bool {
         self.engine
+            .ksql()
             .query(id)
             .is_some_and(|query| query.state != QueryState::Running)
     }
@@ -88,7 +93,7 @@ impl KsqlPlanner<'_> {
     pub(in crate::planner) fn users_left_behind(&self, write: &Write) -> Option<String> {
         write.created()?;
         let request = write.command.rebuild_request()?;
-        let users = self.users_of(&self.engine.query(&request.replaces)?.plan);
+        let users = self.users_of(&self.engine.ksql().query(&request.replaces)?.plan);
         let ids: Vec<&str> = users.iter().map(|it| it.query_id.as_str()).collect();
         (request.handover == Handover::NewTopic && !ids.is_empty()).then(|| {
             format!(
@@ -115,7 +120,7 @@ impl KsqlPlanner<'_> {
         order: &mut Vec<&'a QueryPlan>,
     ) {
         for user in self.users_of(query).into_iter().rev() {
-            if !self.engine.has_query(&user.query_id) || !seen.insert(&user.query_id) {
+            if !self.engine.ksql().has_query(&user.query_id) || !seen.insert(&user.query_id) {
                 continue;
             }
             // A stream cannot take its rows back, so it moves too.
@@ -127,7 +132,7 @@ impl KsqlPlanner<'_> {
     }
 
     fn is_creator(&self, query: &QueryPlan) -> bool {
-        self.engine.creating_query(&query.sink).as_ref() == Some(&query.query_id)
+        self.engine.ksql().creating_query(&query.sink).as_ref() == Some(&query.query_id)
     }
 
     fn creates_stream(&self, query: &QueryPlan) -> bool {
@@ -150,7 +155,7 @@ impl KsqlPlanner<'_> {
             return clause;
         }
 
-        let sink = self.engine.catalogue().source(&query.sink);
+        let sink = self.engine.ksql().catalogue().source(&query.sink);
         let present = sink.map_or(&query.sink, |sink| &sink.topic);
         let mut names = (2_u64..).map(|number| format!("{present}-{number}"));
         let free = names.find(|name| !topics.contains_key(name));

@@ -1,7 +1,10 @@
 //! Rebuilds and warnings, without a cluster.
 use super::{Server, server, topics};
-use crate::planner::KsqlPlanner;
-use sql_catalog::engine::{Outcome, Session, Write};
+use crate::{
+    planner::KsqlPlanner,
+    state::{KsqlEngine, Outcome, Write},
+};
+use sql_catalog::engine::Session;
 use sql_plan::{plan::Step, text::parse};
 
 #[track_caller]
@@ -14,10 +17,10 @@ fn planned(server: &Server, text: &str) -> Write {
 }
 
 fn rebuild(server: &mut Server, text: &str) {
-    server.engine.can_rebuild = true;
+    server.engine.ksql_mut().can_rebuild = true;
     server.ok(text);
     let engine = &server.engine;
-    let end = engine.transition(engine.rebuilds().next().unwrap(), None);
+    let end = engine.transition(engine.ksql().rebuilds().next().unwrap(), None);
     server.receive(end.id.as_key(), end.value());
 }
 

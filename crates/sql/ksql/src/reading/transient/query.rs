@@ -1,6 +1,7 @@
 //! Sets a push query or a pull query up: its topology, its state, and where its records come from.
 use super::{SelectOptions, TransientQueries};
 use crate::{
+    inference::unknown_sources,
     planner::{KsqlPlanner, limit_of, row_of_no_input},
     reading::{
         ordered::{self, Extent, Input, WatermarkGate},
@@ -8,15 +9,22 @@ use crate::{
         watermarks::watermarks_for,
         workers,
     },
+    request::reply::{Item, PULL_QUERY, Rows},
+    rights::required,
     runner::{Inputs, Runner},
+    runtime::{
+        failure_policy::FailurePolicy,
+        inline::InlineQuery,
+        observer::Observer,
+        omissions::{Omissions, warn_of_limits},
+        results::{Results, Stop},
+    },
+    state::{KeyFilter, KsqlEngine, Refusal, Scope, Selection, aggregate_options},
     watermarks::sorts_by_time,
 };
 use sql_catalog::{
     catalog::errors::explain,
-    engine::{
-        Engine, KeyFilter, Refusal, Scope, Selection, Session, aggregate_options, find_setting,
-        starts_at_latest,
-    },
+    engine::{Engine, Session, find_setting, starts_at_latest},
 };
 use sql_plan::{
     catalogue::{Format, Schema, Source},
@@ -26,21 +34,15 @@ use sql_plan::{
 };
 use sql_runtime::{
     cluster::interface::{BoxFuture, StartAt},
-    inference::{HOW_TO_SKIP, unknown_sources},
     request::{
         failure::{Failure, FailureKind},
-        reply::{Item, PULL_QUERY, Rows},
+        reply::MAX_BUFFERED_ROWS,
     },
-    rights::{access::Access, required, user_limits::Activity},
+    rights::{access::Access, user_limits::Activity},
     runtime::{
-        failure_policy::FailurePolicy,
-        inline::InlineQuery,
-        observer::Observer,
-        omissions::{Omission, Omissions, warn_of_limits},
+        omissions::{HOW_TO_SKIP, Omission},
         outage::RegistryWait,
-        results::{Results, Stop},
         row_memory::RowMemory,
-        selects::MAX_BUFFERED_ROWS,
     },
 };
 use sql_topology::topology::{
@@ -85,7 +87,7 @@ impl PlannedQuery<'_> {
 
     fn sources(&self) -> impl Iterator<Item = &Arc<Source>> {
         let names = self.selection.plan.sources.iter();
-        names.filter_map(|name| self.engine.catalogue().source(name))
+        names.filter_map(|name| self.engine.ksql().catalogue().source(name))
     }
 
     /// Returns the columns that the client gets. Those that only ORDER BY needs are left out.
@@ -228,7 +230,7 @@ impl TransientQueries {
             .new_id(access, id_prefix, &planned.query.first_source());
         let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
         let omissions = Arc::<Omissions>::default();
-        let observer = omissions.observe(&id, &self.environment.host, |host| {
+        let observer = omissions.observe(&id, &self.services.host, |host| {
             self.services.observer(&id, host, planned.steps().topics())
         });
         let mut run = self.open_run(planned, &id, &observer, &sender).await?;
@@ -390,7 +392,7 @@ impl TransientQueries {
         let row = row_of_no_input(
             planned.query,
             &planned.selection.schema,
-            self.engine.current().functions(),
+            self.engine.current().ksql().functions(),
             self.environment.now(),
         );
         row.transpose().map_err(Failure::bad_request)
@@ -473,7 +475,7 @@ impl TransientQueries {
         let scope = planned.selection.scope;
 
         if scope == Scope::Latest
-            && let Some(table) = engine.catalogue().source(&query.from.name)
+            && let Some(table) = engine.ksql().catalogue().source(&query.from.name)
         {
             let keys = KeyFilter::new(query.filter.as_ref(), table);
             let read = self

@@ -4,6 +4,7 @@
 //! The view is built anew if these offsets cannot be trusted: the topic is another one, has been
 //! truncated, or may have lost deletions meanwhile.
 use super::layout;
+use crate::runtime::{observer::Observer, processing_log::Problem};
 use bytes::Bytes;
 use client::{
     Consumer, TopicPartition,
@@ -22,9 +23,7 @@ use sql_runtime::{
         topic_settings::visible_settings,
     },
     context::blocking::blocking,
-    runtime::{
-        observer::Observer, outage::RegistryWait, processing_log::Problem, storage::Storage,
-    },
+    runtime::{outage::RegistryWait, storage::Storage},
 };
 use sql_topology::topology::{RecordError, SourceReader, TableChange};
 use std::{

@@ -1,5 +1,5 @@
 //! Standard syntax, and the functions and aggregates of users.
-use crate::tester::Bench;
+use crate::{state::KsqlEngine, tester::Bench};
 use serde_json::json;
 use sql_plan::text;
 
@@ -76,7 +76,7 @@ fn a_stored_function_hides_a_built_in_one_of_a_later_release() {
         json!({ "statement": "CREATE FUNCTION LOWER(S STRING) RETURNS STRING RETURN 'own';" });
     bench
         .engine
-        .apply(100, None, Some(command.to_string().as_bytes()));
+        .apply_record(100, None, Some(command.to_string().as_bytes()));
     bench.must(
         "CREATE STREAM b AS SELECT k, LOWER(s) AS s FROM a; INSERT INTO a VALUES (1, 1, 'A');",
     );

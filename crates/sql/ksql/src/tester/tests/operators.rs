@@ -1,6 +1,9 @@
 //! OVER, the further joins and windows, views, and Debezium's events. The random test compares them with SQLite on ordered input.
-use crate::{planner::KsqlPlanner, tester::Bench};
-use sql_catalog::engine::{Outcome, Response};
+use crate::{
+    planner::KsqlPlanner,
+    state::{Outcome, Response},
+    tester::Bench,
+};
 use sql_plan::text::parse;
 use std::collections::BTreeMap;
 use streams::InputRecord;

@@ -117,11 +117,11 @@ pub(super) fn of(engine: &Engine, was_delayed: impl Fn(RelationId) -> bool) -> V
         }));
     }
 
-    let declared = engine.catalogue().sources();
-    for source in declared.filter(|it| objects.by_ksql_name(&it.name).is_none()) {
+    let declared = engine.declared_sources();
+    for source in declared.filter(|it| objects.by_ksql_name(it.name).is_none()) {
         found.push(Gap::Ksql.about(Problem {
             subject: format!("`{}`", source.name),
-            topic: Some(source.topic.clone()),
+            topic: Some(source.topic.to_owned()),
             ..Problem::default()
         }));
     }

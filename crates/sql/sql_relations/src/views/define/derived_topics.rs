@@ -1,9 +1,7 @@
 //! Pure: finds the topics to which queries and views have carried the records of one topic.
 use query::definition::Kind;
 use sql_catalog::{
-    catalog::definition::view_prefix,
-    engine::{DEAD_LETTER_TOPIC, Engine, find_setting, flows::sink_topic},
-    views::family::trunks_and_views,
+    catalog::definition::view_prefix, engine::Engine, views::family::trunks_and_views,
 };
 use std::collections::BTreeMap;
 
@@ -61,22 +59,18 @@ fn flows(engine: &Engine, service_prefix: &str) -> Vec<Flow> {
         });
     }
 
-    for plan in engine.plans() {
-        let settings = engine.settings_of(&plan.query_id);
+    let guest = engine.guest();
+    for query in engine.present_and_future_queries() {
+        let inputs = guest.topics_read_by(query.id).into_iter();
         let outputs = [
-            sink_topic(&plan.physical_plan),
-            find_setting(&settings, DEAD_LETTER_TOPIC),
+            query.sink.map(str::to_owned),
+            guest.dead_letter_topic(engine, query.id),
         ];
         flows.push(Flow {
-            title: format!("the query {}", plan.query_id),
-            inputs: plan
-                .physical_plan
-                .topics()
-                .into_iter()
-                .map(String::from)
-                .collect(),
-            outputs: outputs.into_iter().flatten().map(str::to_owned).collect(),
-            prefix: format!("{service_prefix}{}-", plan.query_id),
+            title: format!("the query {}", query.id),
+            inputs: inputs.map(String::from).collect(),
+            outputs: outputs.into_iter().flatten().collect(),
+            prefix: format!("{service_prefix}{}-", query.id),
         });
     }
     flows

@@ -4,7 +4,7 @@
 use incremental::ViewPlan;
 use sql_catalog::{
     catalog::definition::{Definition, ViewSource},
-    engine::{Engine, flows::sink_topic},
+    engine::Engine,
 };
 use std::collections::BTreeSet;
 
@@ -57,8 +57,6 @@ fn indirect_source_warning(engine: &Engine, sources: &[ViewSource]) -> Option<St
     let of_view =
         |topic: &str| running_view(engine, topic).map_or(Vec::new(), Definition::source_topics);
     let of_any_writer = |topic: &str| {
-        let plans = engine.queries().map(|(_, query)| &query.plan.physical_plan);
-        let writers = plans.filter(|plan| sink_topic(plan) == Some(topic));
         let views = engine
             .objects()
             .relations
@@ -66,8 +64,9 @@ fn indirect_source_warning(engine: &Engine, sources: &[ViewSource]) -> Option<St
             .filter_map(|it| it.definition());
         let views = views.filter(|it| it.topic == topic && !it.is_frozen());
         Vec::from_iter(
-            writers
-                .flat_map(|plan| plan.topics())
+            engine
+                .inputs_of_queries_into(topic)
+                .into_iter()
                 .chain(views.flat_map(Definition::source_topics)),
         )
     };

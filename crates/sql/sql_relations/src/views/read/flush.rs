@@ -11,20 +11,16 @@ use crate::views::{
 };
 use client::admin::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use query::{Error, Result};
-use sql_catalog::{
-    catalog::{
-        definition::{Definition, ViewRole},
-        errors::system_error,
-    },
-    engine::{QueryState, flows::sink_topic},
+use sql_catalog::catalog::{
+    definition::{Definition, ViewRole},
+    errors::system_error,
 };
-use sql_plan::plan::QueryPlan;
 use sql_runtime::{
     cluster::{
         brokers::{NOT_READY, ends, lag, pause, until_stable},
         interface::BoxFuture,
     },
-    runtime::applications::Instance,
+    runtime::applications::QueryApplication,
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use streams::WatermarkTracker;
@@ -99,10 +95,11 @@ impl MaterializedViews {
                     self.reach(view, Goal::Published).await?;
                 }
 
-                for plan in self.queries_into(topic) {
-                    let sources = plan.physical_plan.topics();
+                let engine = self.context.engine.current();
+                for query in engine.queries_into(topic) {
+                    let sources = engine.guest().topics_read_by(query.id);
                     self.flush_writers(&sources, visited).await?;
-                    self.flush_query(&plan.query_id, &sources).await?;
+                    self.flush_query(query.id, &sources).await?;
                     until_stable(self.context.cluster(), &[topic]).await?;
                 }
             }
@@ -192,15 +189,6 @@ impl MaterializedViews {
         }
     }
 
-    fn queries_into(&self, topic: &str) -> Vec<Arc<QueryPlan>> {
-        let engine = self.context.engine.current();
-        let plans = engine.queries().map(|(_, query)| &query.plan);
-        plans
-            .filter(|plan| sink_topic(&plan.physical_plan) == Some(topic))
-            .cloned()
-            .collect()
-    }
-
     /// A record can pass each repartition topic of a query, so each needs a round of its own.
     async fn flush_query(&self, id: &str, sources: &[&str]) -> Result<()> {
         let cluster = self.context.cluster();
@@ -208,17 +196,18 @@ impl MaterializedViews {
         let mut wanted = ends(cluster, sources, ReadCommitted).await?;
         let mut rounds = 0;
         loop {
-            let Some(instance) = self.running_query(id)? else {
+            let Some(application) = self.running_query(id)? else {
                 pause(began).await;
                 continue;
             };
-            let progress = Progress::of_group(&self.context, &instance.application_id).await?;
+            let progress = Progress::of_group(&self.context, &application.id).await?;
             if lag(&progress.offsets, &wanted) > 0 {
                 pause(began).await;
                 continue;
             }
 
-            let internal = repartition_topics(&instance);
+            let internal =
+                Vec::from_iter(application.repartition_topics.iter().map(String::as_str));
             if rounds == internal.len() {
                 return Ok(());
             }
@@ -228,18 +217,16 @@ impl MaterializedViews {
     }
 
     /// Returns `None` while the query starts.
-    fn running_query(&self, id: &str) -> Result<Option<Arc<Instance>>> {
+    fn running_query(&self, id: &str) -> Result<Option<QueryApplication>> {
         let engine = self.context.engine.current();
-        if !engine
-            .queries()
-            .any(|(known, query)| known == id && query.state == QueryState::Running)
-        {
+        let queries = engine.guest().persistent_queries();
+        if !queries.iter().any(|it| it.id == id && it.is_running) {
             let message =
                 format!("the query {id}, which writes a source of the view, does not run");
             return Err(Error::new(NOT_READY, message).with_hint(format!("EXPLAIN {id} says why.")));
         }
 
-        Ok(self.context.applications().instance(id))
+        Ok(self.context.applications().query_application(id))
     }
 }
 
@@ -248,7 +235,7 @@ impl WriterDirectory for MaterializedViews {
         let engine = self.context.engine.current();
         engine.objects().writers_of(topic).next().is_some()
             || self.context.applications().has_written(topic)
-            || !self.queries_into(topic).is_empty()
+            || !engine.queries_into(topic).is_empty()
     }
 
     fn watermark<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Option<i64>>> {
@@ -309,12 +296,4 @@ impl WriterDirectory for MaterializedViews {
             Ok(())
         })
     }
-}
-
-fn repartition_topics(instance: &Instance) -> Vec<&str> {
-    let sources = instance
-        .parts
-        .iter()
-        .flat_map(|part| &part.repartition_sources);
-    sources.map(|it| &*it.topic).collect()
 }

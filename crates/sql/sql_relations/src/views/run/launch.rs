@@ -18,8 +18,9 @@ use query::{Result, Value};
 use row_formats::view_topic::codec::PublicCodec;
 use sql_catalog::{
     catalog::{
-        definition::{Definition, DefinitionKind, RecordSource, ViewSource, WantedView},
+        definition::{Definition, DefinitionKind, ViewSource, WantedView},
         errors::system_error,
+        record_source::RecordSource,
     },
     engine::streams_settings,
     views::family::branch_columns,

@@ -67,8 +67,8 @@ impl CommandLog {
             return groups;
         }
 
-        for plan in engine.plans() {
-            let id = &plan.query_id;
+        for query in engine.present_and_future_queries() {
+            let id = query.id;
             groups.extend([format!("{prefix}{id}"), format!("{prefix}{id}{REBUILT}")]);
         }
         for view in trunks_and_views(&engine) {

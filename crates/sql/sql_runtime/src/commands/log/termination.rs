@@ -1,13 +1,8 @@
 //! Ends a service for good: all servers with its id, their queries, and what they have in the
 //! cluster.
-use super::CommandLog;
-use crate::{
-    cluster::interface::BoxFuture,
-    request::{failure::Failure, reply::StatementResponse},
-    rights::access::Access,
-};
+use super::{AppliedCommand, CommandLog};
+use crate::{cluster::interface::BoxFuture, request::failure::Failure, rights::access::Access};
 use java::regex::AnchoredPattern;
-use sql_catalog::engine::TERMINATE_CLUSTER;
 
 impl CommandLog {
     /// Ends the service, and deletes its topics. Those that queries have written stay, unless one
@@ -17,7 +12,7 @@ impl CommandLog {
         &'a self,
         access: &'a Access,
         patterns: &'a [String],
-    ) -> BoxFuture<'a, Result<StatementResponse, Failure>> {
+    ) -> BoxFuture<'a, Result<AppliedCommand, Failure>> {
         Box::pin(async move {
             let invalid = |error: java::Error| {
                 Failure::bad_request(format!("Invalid pattern in deleteTopicList: {error}"))
@@ -30,16 +25,14 @@ impl CommandLog {
             let _writing = self.writing.lock().await;
             let engine = self.engine.current();
             let mut topics = Vec::new();
-            for source in engine.catalogue().sources().filter(|source| source.derived) {
-                let matches = patterns
-                    .iter()
-                    .map(|pattern| pattern.matches(&source.topic));
+            for source in engine.declared_sources().filter(|source| source.is_derived) {
+                let matches = patterns.iter().map(|pattern| pattern.matches(source.topic));
                 if matches
                     .collect::<Result<Vec<_>, _>>()
                     .map_err(invalid)?
                     .contains(&true)
                 {
-                    topics.push(source.topic.clone());
+                    topics.push(source.topic.to_owned());
                 }
             }
 
@@ -55,12 +48,7 @@ impl CommandLog {
             let response = loop {
                 let engine = self.engine.current();
                 if let Some(response) = self
-                    .write(
-                        access,
-                        TERMINATE_CLUSTER,
-                        engine.termination(),
-                        engine.next_offset(),
-                    )
+                    .write(engine.termination(), engine.next_offset(), None)
                     .await?
                 {
                     break response;

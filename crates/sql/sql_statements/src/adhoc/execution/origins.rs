@@ -53,11 +53,10 @@ impl Execution {
             .chain(targets)
         {
             if let Target::Declared(name) = target
-                && let Some(source) = self.engine.catalogue().source(name)
-                && source.kind == sql_plan::text::SourceKind::Table
-                && source.formats.value_format.is_debezium()
+                && let Some(source) = self.engine.guest().source(name)
+                && source.has_change_events
             {
-                event_topics.insert(source.topic.clone());
+                event_topics.insert(source.topic.to_owned());
             }
         }
 

@@ -1,6 +1,6 @@
 //! Plans the query of a new view: it resolves its names, and compiles it if it is materialized.
 use super::Execution;
-use crate::adhoc::view_source;
+use crate::adhoc::guest::GuestKind;
 use incremental::{PlanOptions, Plans, ViewPlan};
 use postgres_wire::{Context, codes, shifted, system_table, without_offset};
 use query::{
@@ -19,7 +19,6 @@ use sql_catalog::{
         whole_records::WholeRecordQuery,
     },
 };
-use sql_plan::text::SourceKind;
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
@@ -28,7 +27,7 @@ use std::{
 use web::Operation;
 
 /// A materialized view that is ready to be defined.
-pub(crate) struct CompiledView {
+pub struct CompiledView {
     pub plan: ViewPlan,
     /// See [`Plans::for_stored_state`].
     pub plan_for_stored_state: Option<ViewPlan>,
@@ -194,7 +193,7 @@ impl Execution {
 
         match self.topics.of(table) {
             Some(topic) => topic.target(),
-            None => Target::Declared(self.source_of(table).source.name.clone()),
+            None => Target::Declared(self.source_of(table).name.clone()),
         }
     }
 
@@ -215,7 +214,7 @@ impl Execution {
 
             let declared = self.views.source_of(table);
             self.topics.of(table).is_some()
-                || declared.is_some_and(|it| it.source.kind == SourceKind::Stream)
+                || declared.is_some_and(|it| it.kind == GuestKind::Stream)
         };
         let materialized_input = RefCell::new(None);
         let reads_event_time = Cell::new(true);
@@ -416,7 +415,7 @@ impl Execution {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                 .with_hint("Create a plain view."));
         };
-        view_source::stored(&source)
+        source.reader.stored()
     }
 }
 

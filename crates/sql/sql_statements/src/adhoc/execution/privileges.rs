@@ -102,9 +102,9 @@ impl Execution {
             return Some([table.name.clone()].into());
         }
 
-        let declared = self.runner.topics.of(&self.engine);
+        let declared = self.runner.guest.tables(&self.engine);
         let found = declared.values().find(|it| it.table.oid == table.oid)?;
-        let target = Target::Declared(found.source.name.clone());
+        let target = Target::Declared(found.name.clone());
         Some(self.engine.topics_of(&target).into_iter().collect())
     }
 }

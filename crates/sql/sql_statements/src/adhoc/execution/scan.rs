@@ -4,25 +4,25 @@ use super::Execution;
 use crate::adhoc::{
     batch::{Batch, record_bytes},
     chunk::{CHUNK_BYTES, Chunk, MAX_DECODED_BYTES, Outcome},
+    guest::{GuestKind, GuestTable, TableRecords},
     problem::Problem,
-    pushdown::{PositionColumns, StreamBounds, key_filter},
+    pushdown::{PositionColumns, StreamBounds},
     read_ahead::{Action, ReadAhead},
     record_decoder::{RecordDecoder, RowReader},
-    stream_decoder::StreamDecoder,
-    tables::SourceTable,
     topic_read::TopicRead,
     topic_table::TopicTable,
 };
 use postgres_wire::Database;
 use query::{Error, Result, Scan, ScanRequest, SqlState, Value};
 use row_formats::source::undeclared::Place;
-use sql_plan::text::SourceKind;
 use sql_runtime::{
     cluster::interface::{Read, Reader, StartAt, TopicRecord},
-    inference::{FAILS_ON_BAD_RECORD, HOW_TO_SKIP},
-    ksql_bridge::{TableRecords, TableRequest},
     request::failure::Failure,
-    runtime::{outage::RegistryWait, row_memory::Reservation},
+    runtime::{
+        omissions::{FAILS_ON_BAD_RECORD, HOW_TO_SKIP},
+        outage::RegistryWait,
+        row_memory::Reservation,
+    },
 };
 use std::{
     pin::pin,
@@ -86,14 +86,14 @@ impl Input {
 pub(super) enum ScannedTable {
     Topic(Arc<TopicTable>),
     /// A stream or a table of ksqlDB's dialect.
-    Declared(Arc<SourceTable>),
+    Declared(Arc<GuestTable>),
 }
 
 impl ScannedTable {
     fn topic(&self) -> &str {
         match self {
             Self::Topic(table) => table.topic(),
-            Self::Declared(table) => &table.source.topic,
+            Self::Declared(table) => table.topic(),
         }
     }
 }
@@ -349,9 +349,9 @@ fn decoder(
             let columns = (&table.table.columns[..], &request.columns[..]);
             RowReader::Topic(Box::new(wait.undeclared_decoder(topic, columns, registry)?))
         }
-        ScannedTable::Declared(table) => RowReader::Stream(Box::new(StreamDecoder::new(
-            table, request, registry, wait,
-        )?)),
+        ScannedTable::Declared(table) => {
+            RowReader::Stream(table.reader.decoder(request, registry, wait)?)
+        }
     };
     Ok(RecordDecoder::new(request, reader))
 }
@@ -363,10 +363,10 @@ fn open_input(table: &ScannedTable, request: &ScanRequest, execution: &Execution
             partition: table.column_at(Place::Partition),
             offset: table.column_at(Place::Offset),
         },
-        ScannedTable::Declared(table) if table.source.kind == SourceKind::Table => {
+        ScannedTable::Declared(table) if table.kind == GuestKind::Table => {
             return open_table(table, request, execution);
         }
-        ScannedTable::Declared(table) => PositionColumns::of_stream(table),
+        ScannedTable::Declared(table) => table.positions,
     };
 
     execution.require_setting("ksql.query.pull.stream.enabled")?;
@@ -386,34 +386,20 @@ fn open_input(table: &ScannedTable, request: &ScanRequest, execution: &Execution
     }))
 }
 
-fn open_table(table: &SourceTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {
-    let Execution {
-        runner,
-        access,
-        engine,
-        session,
-        ..
-    } = execution;
-    let source = &table.source;
-
-    let keys = key_filter(table, &request.constraints);
-    if !keys.is_lookup() {
+fn open_table(table: &GuestTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {
+    let read = table
+        .reader
+        .read_table(execution.read_request(), &request.constraints);
+    if !read.is_lookup {
         execution.require_setting("ksql.query.pull.table.scan.enabled")?;
     }
 
-    let read = runner.ksql.read_table(TableRequest {
-        access,
-        engine,
-        session,
-        source,
-        keys: &keys,
-    });
-    let scan = execution.wait(pin!(read))?;
+    let scan = execution.wait(pin!(read.start))?;
     if scan.unreadable > 0 {
         execution.control.count_skipped(scan.unreadable, &|| {
             format!(
                 "in the topic {}, and the processing log says why",
-                source.topic
+                table.topic()
             )
         });
     }

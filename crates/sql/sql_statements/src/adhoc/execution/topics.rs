@@ -10,7 +10,8 @@ use postgres_wire::codes;
 use query::{Error, Result, Scan, ScanRequest, Table};
 use row_formats::inference::columns::Naming;
 use sql_catalog::catalog::{
-    definition::{RecordKind, ViewSource},
+    definition::ViewSource,
+    record_source::RecordKind,
     relation::{Relation, Target},
 };
 use sql_runtime::rights::access::Access;

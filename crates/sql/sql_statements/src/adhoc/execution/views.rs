@@ -1,6 +1,6 @@
 //! The views in PostgreSQL's dialect, as one query sees and reads them.
 use super::{Execution, key_of, one_moment::MeetingTables, scan::RecordScan};
-use crate::adhoc::tables::SourceTable;
+use crate::adhoc::guest::GuestTable;
 use parking_lot::Mutex;
 use postgres_wire::{Index, ViewDetails, codes, system_table};
 use query::{Error, Result, Scan, SqlState, Table, Value, ViewInput, Zone, definition::Kind};
@@ -25,7 +25,7 @@ use web::{GrantRefusal, Operation, Owners, Right};
 pub(super) struct ViewReads {
     roles: OnceLock<Roles>,
     /// The tables behind plain views. The caller may have no right to name them.
-    sources: Mutex<BTreeMap<Target, Arc<SourceTable>>>,
+    sources: Mutex<BTreeMap<Target, Arc<GuestTable>>>,
     /// The relations that the statement reads, also through plain views.
     pub named: Mutex<BTreeSet<RelationId>>,
     /// Is emptied when the snapshots are taken.
@@ -39,11 +39,11 @@ pub(super) struct ViewReads {
 }
 
 impl ViewReads {
-    pub(super) fn sources(&self) -> Vec<Arc<SourceTable>> {
+    pub(super) fn sources(&self) -> Vec<Arc<GuestTable>> {
         self.sources.lock().values().cloned().collect()
     }
 
-    pub(super) fn source_of(&self, table: &Table) -> Option<Arc<SourceTable>> {
+    pub(super) fn source_of(&self, table: &Table) -> Option<Arc<GuestTable>> {
         self.sources
             .lock()
             .values()
@@ -58,7 +58,7 @@ impl Execution {
         Some(self.runner.service.member.applications()?.owners())
     }
 
-    pub(crate) fn roles(&self) -> Result<&Roles> {
+    pub fn roles(&self) -> Result<&Roles> {
         if let Some(roles) = self.views.roles.get() {
             return Ok(roles);
         }
@@ -73,7 +73,7 @@ impl Execution {
         Ok(roles.owns(&view.privileges).then_some(roles))
     }
 
-    pub(crate) fn require(&self, rights: Vec<Right>) -> Result<()> {
+    pub fn require(&self, rights: Vec<Right>) -> Result<()> {
         self.wait(pin!(self.access.require(rights)))
     }
 
@@ -198,9 +198,9 @@ impl Execution {
         }))
     }
 
-    fn declared(&self, name: &str) -> Option<Arc<SourceTable>> {
-        let tables = self.runner.topics.of(&self.engine);
-        tables.values().find(|it| it.source.name == name).cloned()
+    fn declared(&self, name: &str) -> Option<Arc<GuestTable>> {
+        let tables = self.runner.guest.tables(&self.engine);
+        tables.values().find(|it| it.name == name).cloned()
     }
 
     /// Returns the rows of a materialized view. They include what this session has written.

@@ -28,7 +28,7 @@ use sql_relations::connectors::{
     sink_settings::{decimals_warning, feeds_source, share_place, sink_settings},
     source_settings::source_settings,
 };
-use sql_runtime::rights::required::are_checked_by_connect;
+use sql_runtime::rights::credentials::are_checked_by_connect;
 use std::sync::Arc;
 use web::Operation;
 

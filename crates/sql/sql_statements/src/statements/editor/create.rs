@@ -171,7 +171,7 @@ impl Editor<'_> {
     }
 
     /// Returns a view that is not in the catalog yet.
-    pub(crate) fn new_view(&self, create: &CreateView) -> Result<Relation> {
+    pub fn new_view(&self, create: &CreateView) -> Result<Relation> {
         let kind = match create.kind {
             Kind::MaterializedView => RelationKind::MaterializedView(Generations::default()),
             Kind::Table => RelationKind::FrozenTable(Generations::default()),

@@ -76,7 +76,7 @@ impl Editor<'_> {
     }
 
     /// Whether a view needs another query, because what it reads has other columns now.
-    pub(crate) fn needs_new_query(&self, reader: &Relation) -> bool {
+    pub fn needs_new_query(&self, reader: &Relation) -> bool {
         const MISFITS: [SqlState; 3] = [
             SqlState::UNDEFINED_COLUMN,
             SqlState::UNDEFINED_FUNCTION,

@@ -158,13 +158,7 @@ impl Editor<'_> {
     }
 
     fn check_not_in_ksql(&self, name: &str) -> Result<()> {
-        if self
-            .scope
-            .engine()
-            .functions()
-            .get(&name.to_ascii_uppercase())
-            .is_none()
-        {
+        if !self.scope.engine().guest().has_function(name) {
             return Ok(());
         }
         Err(Error::new(

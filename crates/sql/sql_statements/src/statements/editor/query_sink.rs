@@ -26,14 +26,14 @@ use sql_relations::connectors::{
 use web::Operation;
 
 /// The two parts of a sink, which are not in the catalog yet.
-pub(crate) struct QuerySink {
+pub struct QuerySink {
     pub view: Relation,
     pub connector: ManagedConnector,
 }
 
 impl Editor<'_> {
     /// Whether no log has the rows of a sink's input, so that the sink needs a view of its own.
-    pub(crate) fn needs_view(&self, create: &CreateSink) -> bool {
+    pub fn needs_view(&self, create: &CreateSink) -> bool {
         match &create.input {
             SinkInput::Query { .. } => true,
             SinkInput::Schema(_) => false,
@@ -88,7 +88,7 @@ impl Editor<'_> {
     }
 
     /// A replacement has the topic of the sink that exists.
-    pub(crate) fn new_query_sink(&self, create: &CreateSink) -> Result<QuerySink> {
+    pub fn new_query_sink(&self, create: &CreateSink) -> Result<QuerySink> {
         let mut for_connector = create.clone();
         let chosen = take_options(&mut for_connector, |name| SINK_QUERY.find(name).is_some())?;
         let mut view = self.new_sink_view(create, chosen)?;

@@ -162,21 +162,19 @@ impl Editor<'_> {
         let declared = self
             .scope
             .engine()
-            .catalogue()
-            .sources()
+            .declared_sources()
             .filter(|it| it.topic == topic);
         let relations = self
             .objects
             .relations
             .values()
             .filter(|it| it.id != view.id && it.read_topic() == Some(topic));
-        let mut users =
-            declared
-                .map(|it| it.name.clone())
-                .chain(relations.map(|it| match it.sink() {
-                    Some(_) => format!("the sink {}", it.full_name()),
-                    None => it.ksql_name(),
-                }));
+        let mut users = declared
+            .map(|it| it.name.to_owned())
+            .chain(relations.map(|it| match it.sink() {
+                Some(_) => format!("the sink {}", it.full_name()),
+                None => it.ksql_name(),
+            }));
         if let Some(other) = users.find(|name| *name != view.ksql_name()) {
             return Err(Error::new(
                 codes::DEPENDENT_OBJECTS_STILL_EXIST,

@@ -68,7 +68,7 @@ impl Editor<'_> {
     }
 
     /// Returns an unlisted view that is not in the catalog yet.
-    pub(crate) fn new_sink_view(
+    pub fn new_sink_view(
         &self,
         create: &CreateSink,
         options: Vec<(String, String)>,

@@ -225,7 +225,7 @@ fn with_own_spelling(create: &CreateSource) -> CreateSource {
 }
 
 /// A webhook without columns has each body in one.
-pub(crate) fn with_columns(create: &CreateSource) -> CreateTable {
+pub fn with_columns(create: &CreateSource) -> CreateTable {
     let mut table = create.table.clone();
     if table.columns.is_empty() {
         table

@@ -17,7 +17,7 @@ use sql_relations::connectors::{
     options::plain_secrets,
     source_settings::{choice_of, connection_settings},
 };
-use sql_runtime::rights::required::are_checked_by_connect;
+use sql_runtime::rights::credentials::are_checked_by_connect;
 use std::sync::Arc;
 use table::source::{
     RESUMES_SETTING, REVISION_SETTING,

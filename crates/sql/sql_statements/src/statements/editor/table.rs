@@ -132,8 +132,7 @@ impl Editor<'_> {
             if let Some(other) = self
                 .scope
                 .engine()
-                .catalogue()
-                .sources()
+                .declared_sources()
                 .find(|it| it.topic == topic)
             {
                 let message = format!(
@@ -146,7 +145,7 @@ impl Editor<'_> {
         Ok(())
     }
 
-    pub(crate) fn first_description(&self, create: &CreateTable) -> Result<Description> {
+    pub fn first_description(&self, create: &CreateTable) -> Result<Description> {
         check_clause_count(create.constraints.len())?;
 
         let mut description = Description::default();

@@ -30,7 +30,7 @@ pub(super) struct Reference {
 }
 
 /// Returns the text with the names that its inputs have now, also without a search path.
-pub(crate) fn present_text(objects: &Objects, query: &ViewQuery) -> String {
+pub fn present_text(objects: &Objects, query: &ViewQuery) -> String {
     let mut text = query.text.clone();
     for Reference {
         name,
@@ -119,7 +119,7 @@ fn reference(tokens: &[Token]) -> Option<Reference> {
 }
 
 /// Returns the names before opening parentheses in upper case, also those within strings.
-pub(super) fn called(statement: &str) -> Vec<String> {
+pub fn called(statement: &str) -> Vec<String> {
     let plain = statement.replace(['"', '`'], "").to_ascii_uppercase();
     let names = plain.split('(').filter_map(|before| {
         before

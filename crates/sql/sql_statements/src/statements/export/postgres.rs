@@ -1,9 +1,6 @@
 //! Prints the objects of PostgreSQL's dialect.
-use super::{
-    Item,
-    names::{present_text, references},
-};
-use crate::statements::scope::Scope;
+use super::names::{present_text, references};
+use crate::{adhoc::guest::ExportedObject, statements::scope::Scope};
 use connect_api::table_sink::NAMESPACE;
 use postgres_wire::PUBLIC;
 use query::{
@@ -23,7 +20,7 @@ use table::{Description, TableColumn};
 
 const DEFAULT_ZONE: &str = "UTC";
 
-pub(super) fn schemas(objects: &Objects, is_own: impl Fn(&Privileges) -> bool) -> Vec<Item> {
+pub fn schemas(objects: &Objects, is_own: impl Fn(&Privileges) -> bool) -> Vec<ExportedObject> {
     let mut items = Vec::new();
     let mut public = objects.public_schema();
     let mut statements = Vec::new();
@@ -31,8 +28,10 @@ pub(super) fn schemas(objects: &Objects, is_own: impl Fn(&Privileges) -> bool) -
         statements.push("REVOKE CREATE ON SCHEMA public FROM PUBLIC;".to_owned());
     }
     statements.extend(privileges(Kind::Schema, PUBLIC, &public));
-    items
-        .extend((is_own(&public) && !statements.is_empty()).then(|| Item::new(PUBLIC, statements)));
+    items.extend(
+        (is_own(&public) && !statements.is_empty())
+            .then(|| ExportedObject::new(PUBLIC, statements)),
+    );
 
     for (name, schema) in objects
         .schemas
@@ -49,12 +48,12 @@ pub(super) fn schemas(objects: &Objects, is_own: impl Fn(&Privileges) -> bool) -
             clause.unwrap_or_default()
         )];
         statements.extend(privileges(Kind::Schema, &name, schema));
-        items.push(Item::new(&name, statements));
+        items.push(ExportedObject::new(&name, statements));
     }
     items
 }
 
-pub(super) fn function(function: &SqlFunction) -> String {
+pub fn function(function: &SqlFunction) -> String {
     let parameters = function
         .parameters
         .iter()
@@ -76,11 +75,11 @@ pub(super) fn function(function: &SqlFunction) -> String {
     )
 }
 
-pub(crate) fn function_name(function: &SqlFunction) -> String {
+pub fn function_name(function: &SqlFunction) -> String {
     Vec::from_iter(function.name.split('.').map(quote_identifier)).join(".")
 }
 
-pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
+pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> ExportedObject {
     let name = view.full_name();
     let query = view.latest_query();
     let mut zone = query.zone.as_str();
@@ -138,7 +137,7 @@ pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
         &name.to_string(),
         &view.privileges,
     ));
-    Item {
+    ExportedObject {
         name: view.ksql_name(),
         needs: needs(scope.objects(), view, query),
         statements,
@@ -341,10 +340,10 @@ fn privileges(kind: Kind, name: &str, privileges: &Privileges) -> Vec<String> {
     owner.into_iter().chain(grants).collect()
 }
 
-pub(super) fn default_privileges(
+pub fn default_privileges(
     objects: &Objects,
     is_own: impl Fn(&Privileges) -> bool,
-) -> Vec<Item> {
+) -> Vec<ExportedObject> {
     let mut items = Vec::new();
     for (name, schema) in objects.schemas.iter().filter(|(_, it)| is_own(it)) {
         for grantee in schema.defaults.iter().flat_map(|it| &it.grantees) {
@@ -353,13 +352,17 @@ pub(super) fn default_privileges(
                 quote_identifier(name),
                 spelled_role(grantee)
             );
-            items.push(Item::new(name, vec![statement]));
+            items.push(ExportedObject::new(name, vec![statement]));
         }
     }
     items
 }
 
-pub(super) fn connector(objects: &Objects, connector: &ManagedConnector, clause: &str) -> Item {
+pub(super) fn connector(
+    objects: &Objects,
+    connector: &ManagedConnector,
+    clause: &str,
+) -> ExportedObject {
     let name = connector.full_name();
     let mut system = connector.system.to_uppercase() + clause;
     let (kind, create) = match &connector.role {
@@ -422,7 +425,7 @@ pub(super) fn connector(objects: &Objects, connector: &ManagedConnector, clause:
             .map(|it| it.ksql_name())
             .collect(),
     };
-    Item {
+    ExportedObject {
         name: ksql_name(schema, &connector.name),
         needs,
         statements,

@@ -6,7 +6,7 @@ use sql_catalog::catalog::connectors::ManagedConnector;
 use sql_relations::connectors::clause::{PLACEHOLDER, parse_clause, source_clause, variable};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) struct ExportedSecrets {
+pub struct ExportedSecrets {
     /// The options of each source and sink, by its id.
     pub clauses: BTreeMap<u64, String>,
     taken: BTreeSet<String>,
@@ -44,12 +44,12 @@ impl ExportedSecrets {
     }
 
     /// Keeps the variables that a text names from being claimed.
-    pub(super) fn reserve(&mut self, text: &str) {
+    pub fn reserve(&mut self, text: &str) {
         self.taken.extend(references(text));
     }
 
     /// Returns the reference, with a number if it is taken.
-    pub(super) fn claim(&mut self, reference: &str) -> String {
+    pub fn claim(&mut self, reference: &str) -> String {
         let mut candidate = reference.to_owned();
         let mut number = 1;
         while !self.taken.insert(candidate.clone()) {

@@ -1,14 +1,19 @@
 //! Pure: says for each statement of a text how to run it, or what is wrong with it and where.
-use crate::server::entrance::message_of;
-use ksql::{planner::Planning, statements::dry_run::DryRun};
+use crate::{
+    routing::{Endpoint, Route, Router, endpoint_of},
+    server::entrance::message_of,
+};
+use ksql::{
+    request::statement::is_adhoc_query,
+    state::{KsqlEngine, join_qualified_names},
+    statements::dry_run::DryRun,
+};
 use query::definition::{self, Change};
 use serde::Serialize;
 use sql_catalog::engine::{Engine, Session};
 use sql_plan::text::{self, Emit, Error, ParsedStatement, Position, Statement};
-use sql_runtime::request::{dialect::Dialect, statement::is_adhoc_query};
-use sql_statements::statements::routing::{
-    Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of,
-};
+use sql_runtime::request::dialect::Dialect;
+use sql_statements::statements::request::{PostgresStatement, ViewRequest};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Maximum number of ad-hoc queries in a text. Each keeps a copy of the engine.
@@ -103,12 +108,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
         start += text[start..].find(piece).unwrap_or_default();
         let at = utf16_length(&text[..start]);
 
-        let router = Router::for_http(
-            &Planning,
-            &dry_run.engine,
-            &dry_run.session,
-            Dialect::Postgres,
-        );
+        let router = Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Postgres);
         let routed = router.route(&statement);
 
         match routed {
@@ -164,7 +164,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
 
 fn judge(statement: &str, dry_run: &mut DryRun) -> Result<ParsedStatement, Error> {
     let substituted = dry_run.engine.substitute(statement, &dry_run.session)?;
-    let substituted = dry_run.engine.join_qualified_names(substituted);
+    let substituted = join_qualified_names(&dry_run.engine, substituted);
     // Positions in a text with other values in it lead nowhere.
     let here = |error: Error| {
         let at = if substituted == statement {

@@ -1,0 +1,291 @@
+//! Plans what Kafka Connect runs: database sources, sinks and plain connectors.
+use super::{
+    Action, Planner, Verb,
+    kafka_sinks::{LOST_OFFSETS, take_accepted_loss},
+    objects::qualified,
+};
+use crate::deployment::file::digest;
+use ksql::connectors::settings_of;
+use query::{
+    Result,
+    definition::{Change, CreateDatabaseSource, CreateSink, Existing, Kind, Name, SinkInput},
+    quote_identifier,
+};
+use serde_json::Value;
+use sql_catalog::catalog::{
+    connectors::{ManagedConnector, Role},
+    deployments::Removal,
+};
+use sql_plan::text::{ParsedStatement, Property, quoted};
+use sql_relations::connectors::{
+    clause::source_clause, sink_settings::sink_settings, source_settings::source_settings,
+};
+use sql_runtime::{connect_worker::has_settings, rights::credentials::are_checked_by_connect};
+use sql_statements::statements::{
+    choice_warnings::choice_warnings,
+    connectors::{require_creator, require_operator, require_owner, status},
+    editor::Editor,
+};
+use table::source::REVISION_SETTING;
+use web::Operation;
+
+impl Planner<'_> {
+    pub(super) fn database_source(
+        &mut self,
+        text: &str,
+        create: &CreateDatabaseSource,
+    ) -> Result<()> {
+        let label = self.declare_object(Kind::Source, &quote_identifier(&create.name))?;
+        let Some(old) = self.engine.objects().database_source(&create.name).cloned() else {
+            self.edit_as(
+                Verb::Create,
+                &label,
+                text,
+                Change::CreateDatabaseSource(create.clone()),
+            )?;
+            self.push(Action::Commit);
+            self.is_incomplete = true;
+            return Ok(());
+        };
+        require_owner(&self.scope()?, &old)?;
+
+        let mut settings = source_settings(create, old.id)?;
+        if let Some(revision) = old.settings.get(REVISION_SETTING) {
+            settings.insert(REVISION_SETTING.to_owned(), revision.clone());
+        }
+        if settings != old.settings {
+            let new = ManagedConnector {
+                settings,
+                clause: source_clause(create),
+                ..ManagedConnector::clone(&old)
+            };
+            let warnings = choice_warnings(&self.scope()?, &old, &new)?;
+            for warning in warnings {
+                self.plan.report.warn(warning);
+            }
+            self.configure(Verb::Change, &label, new)?;
+        } else if !self.provide(&label, &old)? && !self.lacks_tables(&old) {
+            return Ok(());
+        }
+        self.push(Action::AwaitTables(old));
+        self.is_incomplete = true;
+        Ok(())
+    }
+
+    /// Whether a crash may have interrupted the wait for its first snapshot.
+    fn lacks_tables(&self, source: &ManagedConnector) -> bool {
+        self.is_first_round
+            && self
+                .engine
+                .objects()
+                .relations
+                .values()
+                .all(|it| it.schema != source.schema)
+    }
+
+    pub(super) fn sink(&mut self, text: &str, create: &CreateSink) -> Result<()> {
+        let name = qualified(&create.name);
+        let label = self.declare_object(Kind::Sink, &name.to_string())?;
+        if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
+            require_owner(&self.scope()?, &old)?;
+            if self.is_same_sink(&old, create)? {
+                self.provide(&label, &old)?;
+                return self.restore_sink(&name, &label);
+            }
+            self.displace_sink(&old, &name, &label)?;
+        }
+
+        let running = self.committed.objects().find_sink(&name, &[]).cloned();
+        let verb = running.as_ref().map_or(Verb::Create, |_| Verb::Rebuild);
+        self.edit_as(verb, &label, text, Change::CreateSink(create.clone()))?;
+        self.restore_sink(&name, &label)
+    }
+
+    /// Plans a sink with a view of its own. A changed one is replaced, and so repeats no event.
+    pub(super) fn query_sink(&mut self, text: &str, mut create: CreateSink) -> Result<()> {
+        let name = qualified(&create.name);
+        let label = self.declare_object(Kind::Sink, &name.to_string())?;
+        let mut new = Editor::new(&self.scope()?)?.new_query_sink(&create)?;
+        let accepts_loss = take_accepted_loss(&mut new.view.query.options);
+
+        let old_view = self.engine.objects().find_sink_view(&name, &[]).cloned();
+        if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
+            require_owner(&self.scope()?, &old)?;
+            let has_same_target =
+                old.settings == new.connector.settings && old.target() == new.connector.target();
+            match &old_view {
+                Some(view) if has_same_target && self.is_unchanged(view, &new.view.query)? => {
+                    self.finish_swap(view, &label);
+                    self.provide(&label, &old)?;
+                    return self.restore_sink(&name, &label);
+                }
+                Some(_) => {}
+                None => self.displace_sink(&old, &name, &label)?,
+            }
+        }
+
+        self.swap_inputs(&new.view.query);
+        create.existing = Existing::Replace;
+        self.edit(text, Change::CreateSink(create))?;
+        if self.displaced.sinks.contains_key(&label) {
+            let repeats = new.connector.delivers_events();
+            self.displaced.views.remove(&label);
+            self.note(
+                Verb::Rebuild,
+                &label,
+                repeats.then(|| LOST_OFFSETS.to_owned()),
+            );
+        }
+        if accepts_loss {
+            self.accept_loss_of(&label);
+        }
+        self.restore_sink(&name, &label)
+    }
+
+    fn displace_sink(&mut self, old: &ManagedConnector, name: &Name, label: &str) -> Result<()> {
+        self.edit_by(&format!("DROP SINK {name}"))?;
+        self.displaced.add_sink(label.to_owned(), old);
+        self.record_displaced();
+        Ok(())
+    }
+
+    /// Lets an alert that was created again go on at its position, if it reads the same log.
+    fn restore_position(&mut self, name: &Name, label: &str) -> Result<()> {
+        let old = self.displaced.alerts.remove(label);
+        let new = self.engine.objects().find_sink(name, &[]).cloned();
+        let Some((old, new)) = old.zip(new).filter(|(_, new)| new.sends_alerts()) else {
+            return Ok(());
+        };
+
+        // Only its owner may change the settings of a connector that stays.
+        if self.has_same_input(&old, &new) && require_creator(&self.scope()?, &old).is_ok() {
+            self.push(Action::InheritPosition(Box::new(old)));
+            self.note(Verb::Change, label, None);
+        } else {
+            self.plan.report.warn(format!(
+                "the {label} starts anew, and posts all present rows"
+            ));
+        }
+        Ok(())
+    }
+
+    fn has_same_input(&self, old: &ManagedConnector, new: &ManagedConnector) -> bool {
+        let (Role::RelationSink { input: before, .. }, Role::RelationSink { input: now, .. }) =
+            (&old.role, &new.role)
+        else {
+            return old.role == new.role;
+        };
+
+        // A view that was dropped for a change has another id now, but still its topic.
+        let committed = self.committed.objects();
+        let dropped = committed.dropped.values().map(|(view, _)| view);
+        let earlier = committed
+            .relations
+            .values()
+            .chain(dropped)
+            .find(|it| it.id == *before);
+        let topic = self.engine.objects().relations[now].topic();
+        old.target() == new.target() && earlier.is_none_or(|it| it.topic() == topic)
+    }
+
+    /// Gives a sink that was created again the position and the owner that it had before.
+    fn restore_sink(&mut self, name: &Name, label: &str) -> Result<()> {
+        let Some(privileges) = self.displaced.sinks.remove(label) else {
+            return Ok(());
+        };
+
+        self.restore_position(name, label)?;
+        if let Some(owner) = privileges.owner() {
+            let role = quote_identifier(owner.principal());
+            self.edit_by(&format!("ALTER SINK {name} OWNER TO {role}"))?;
+        }
+        self.record_displaced();
+        Ok(())
+    }
+
+    fn is_same_sink(&self, old: &ManagedConnector, create: &CreateSink) -> Result<bool> {
+        if old.wait.is_some() != sql_catalog::views::sink_options::waits_for_input(create)? {
+            return Ok(false);
+        }
+
+        Ok(match (&create.input, &old.role) {
+            (SinkInput::Schema(schema), Role::SchemaSink { input, except }) => {
+                schema == input
+                    && *except == create.except_tables.iter().cloned().collect()
+                    && sink_settings(create, schema)? == (old.settings.clone(), None)
+            }
+            (SinkInput::Relation(name), Role::RelationSink { input, target }) => {
+                let view = self.scope()?.visible(name)?;
+                let (settings, table) = sink_settings(create, &view.schema)?;
+                view.id == *input
+                    && settings == old.settings
+                    && table.unwrap_or(view.name) == *target
+            }
+            _ => false,
+        })
+    }
+
+    /// Configures the connector if a crash has come between the command and Connect, and says so.
+    fn provide(&mut self, label: &str, connector: &ManagedConnector) -> Result<bool> {
+        let state = status(&self.client, connector)?.state;
+        let is_unfinished = matches!(state.as_str(), "missing" | "outdated");
+        if is_unfinished {
+            self.configure(Verb::Finish, label, connector.clone())?;
+        }
+        Ok(is_unfinished)
+    }
+
+    fn configure(&mut self, verb: Verb, label: &str, connector: ManagedConnector) -> Result<()> {
+        let scope = self.scope()?;
+        require_operator(&scope, &connector)?;
+        require_creator(&scope, &connector)?;
+        if !are_checked_by_connect(&self.engine) {
+            scope
+                .execution
+                .require(vec![Operation::Alter.on_cluster()])?;
+        }
+
+        self.push(Action::Configure(Box::new(connector)));
+        self.note(verb, label, None);
+        Ok(())
+    }
+
+    pub(super) fn plain_connector(
+        &mut self,
+        parsed: &ParsedStatement,
+        name: &str,
+        properties: &[Property],
+    ) -> Result<()> {
+        let label = format!("connector {name}");
+        let removal = Removal::Ksql(format!("DROP CONNECTOR IF EXISTS {};", quoted(name)));
+        let mut wanted = settings_of(properties);
+        wanted.insert("name".to_owned(), name.into());
+        wanted.sort_keys();
+
+        let digest = Some(digest(&Value::from(wanted.clone()).to_string()));
+        let was_edited = self
+            .stored
+            .member(&removal)
+            .is_some_and(|it| it.digest != digest);
+        self.declare(&label, removal)?;
+        self.members
+            .last_mut()
+            .expect("it was just declared")
+            .digest = digest;
+
+        // A change needs the same rights as the statement.
+        self.prepare(parsed)?;
+        match self.client.wait(self.client.worker()?.settings(name))? {
+            Some(found) if !was_edited && has_settings(&found, &wanted) => {}
+            Some(_) => {
+                self.push(Action::ConfigurePlain(name.to_owned(), wanted.into()));
+                self.note(Verb::Change, &label, None);
+            }
+            None => {
+                self.push(Action::Ksql(parsed.text.clone()));
+                self.note(Verb::Create, &label, None);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,72 @@
+//! Plans the sinks that write a topic. A changed one is replaced, and so repeats no event.
+use super::{Action, Planner, Verb, objects::qualified};
+use query::{
+    Result,
+    definition::{Change, CreateSink, Existing, Kind},
+};
+use sql_catalog::views::sink_options::plain_options;
+use sql_statements::statements::editor::Editor;
+use std::sync::Arc;
+
+pub(super) const LOST_OFFSETS: &str = "it loses its offsets, and writes all events again";
+
+impl Planner<'_> {
+    pub(super) fn kafka_sink(&mut self, text: &str, mut create: CreateSink) -> Result<()> {
+        let name = qualified(&create.name);
+        let label = self.declare_object(Kind::Sink, &name.to_string())?;
+
+        let mut options = plain_options(&create)?;
+        let accepts_loss = take_accepted_loss(&mut options);
+        let query = Editor::new(&self.scope()?)?
+            .new_sink_view(&create, options)?
+            .query;
+
+        let old = self.engine.objects().find_sink_view(&name, &[]).cloned();
+        if let Some(old) = &old {
+            self.require_manager(old)?;
+            if self.is_unchanged(old, &query)? {
+                self.finish_swap(old, &label);
+                return Ok(());
+            }
+        }
+
+        self.swap_inputs(&query);
+        create.existing = Existing::Replace;
+        self.edit(text, Change::CreateSink(create))?;
+
+        // It had to make way for a change of what it reads.
+        if let Some(displaced) = self
+            .displaced
+            .views
+            .get(&label)
+            .filter(|_| old.is_none())
+            .cloned()
+        {
+            self.inherit_from(&Arc::new(displaced))?;
+            if self
+                .engine
+                .objects()
+                .find_sink_view(&name, &[])
+                .is_some_and(|it| it.emits())
+            {
+                self.note(Verb::Rebuild, &label, Some(LOST_OFFSETS.to_owned()));
+            }
+        }
+        if accepts_loss {
+            self.accept_loss_of(&label);
+        }
+
+        // A later source would otherwise create the topic, with other partitions and settings.
+        if old.is_none() {
+            self.push(Action::Commit);
+        }
+        Ok(())
+    }
+}
+
+/// No view stores that option, so it is no difference.
+pub(super) fn take_accepted_loss(options: &mut Vec<(String, String)>) -> bool {
+    options
+        .extract_if(.., |(name, _)| name == "accept_loss")
+        .any(|(_, value)| value.eq_ignore_ascii_case("true"))
+}
