@@ -1,11 +1,11 @@
 //! Any text as a statement is refused or printed so that it reads the same, and any bytes as a
 //! record are an error or a row.
 use ksql::tester::Bench;
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Feature, Format, FormatInfo},
     text::{self, Field},
 };
-use sql_topology::format::Codec;
+use ksql_topology::format::Codec;
 use std::collections::BTreeMap;
 
 const SOURCES: &str = "

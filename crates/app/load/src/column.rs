@@ -1,18 +1,18 @@
 //! Pure: a column of the file, and how a cell becomes its JSON.
 
 use crate::{Options, table::columns::StoredColumn, time_unit::TimeUnit};
+use ksql_plan::{
+    catalogue::is_system_column,
+    inferred::column_name,
+    json::write_text,
+    text::{Field, SqlType},
+};
 use schema::{
     data::{Decimal, Kind, Logical, Schema},
     infer::{
         Cell, ColumnSurvey, DateOrder, DecimalMark, Notation, Numbers, WrittenTime, is_placeholder,
         read_boolean, read_time_of_day,
     },
-};
-use sql_plan::{
-    catalogue::is_system_column,
-    inferred::column_name,
-    json::write_text,
-    text::{Field, SqlType},
 };
 
 /// Room for the digits of Parquet's and Avro's decimals, and for their sums.

@@ -1,6 +1,6 @@
 //! Pure: names the topic and the stream after the file.
 
-use sql_plan::text::quoted_if_needed;
+use ksql_plan::text::quoted_if_needed;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Topics have only ASCII in their names. These Latin and Cyrillic letters have a spelling in it.

@@ -2,8 +2,8 @@
 
 use crate::{Error, Result, Source, name::name_after, table::columns::ExistingTable};
 use file_io::format::charset::Charset;
+use ksql_plan::text::{SqlType, parse_columns};
 use schema::infer::{DateOrder, DecimalMark, Notation};
-use sql_plan::text::{SqlType, parse_columns};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TextFormat {

@@ -9,8 +9,8 @@ use crate::{
     survey::Survey,
 };
 use file_io::format::excerpt;
+use ksql_plan::{json::write_text, text::SqlType};
 use schema::infer::WrittenTime;
-use sql_plan::{json::write_text, text::SqlType};
 use std::path::PathBuf;
 
 /// What brokers take by default, less the room for a batch's and a record's headers.

@@ -1,8 +1,8 @@
 //! Pure: the statements for a plan, and whether an existing stream can hold its rows.
 
 use crate::{Column, Plan, column::name_in_query, options::NamedType};
+use ksql_plan::text::{self, ColumnRole, SqlType, Statement, quoted};
 use serde_json::Value;
-use sql_plan::text::{self, ColumnRole, SqlType, Statement, quoted};
 
 impl Plan {
     pub(crate) fn stream_name(&self) -> String {

@@ -7,16 +7,16 @@ use crate::{
     rejection::Rejection,
     rows::{Row, Rows},
 };
+use ksql_plan::{
+    inferred::{Coverage, number_type, sql_type},
+    text::SqlType,
+};
 use schema::{
     data::Schema,
     infer::{
         Ambiguity, Cell, ColumnSurvey, ColumnType, DateOrder, DecimalMark, Example, MAX_FIELDS,
         Notation, Shape, WrittenTime,
     },
-};
-use sql_plan::{
-    inferred::{Coverage, number_type, sql_type},
-    text::SqlType,
 };
 use std::{collections::BTreeSet, sync::Arc};
 

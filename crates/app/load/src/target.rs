@@ -12,8 +12,8 @@ use client::{
         Resource,
     },
 };
+use ksql_plan::text::quoted;
 use serde_json::{Value, json};
-use sql_plan::text::quoted;
 use std::fmt;
 use terminal::counted;
 use tokio::runtime::Handle;

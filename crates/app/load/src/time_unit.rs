@@ -1,13 +1,13 @@
 //! Pure: the dates and times that Avro, ORC and Parquet store as numbers.
 
 use crate::{Options, rows::Content};
+use ksql_plan::text::SqlType;
 use schema::{
     avro::LOGICAL_TYPE,
     data::{Kind, Logical, Schema},
     infer::WrittenTime,
 };
 use serde_json::value::{RawValue, to_raw_value};
-use sql_plan::text::SqlType;
 use std::collections::BTreeMap;
 
 const MILLISECOND: i128 = 1_000_000;

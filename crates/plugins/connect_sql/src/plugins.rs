@@ -12,11 +12,11 @@ use connect_api::{
     plugin::Plugin,
     record::Record,
 };
-use schema::data::{Data, Schema, Value};
-use sql_plan::{
+use ksql_plan::{
     eval::Scratch,
     text::{self, SqlType, fragments},
 };
+use schema::data::{Data, Schema, Value};
 use std::{
     cell::RefCell,
     hash::{BuildHasher, RandomState},

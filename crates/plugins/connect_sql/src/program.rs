@@ -4,11 +4,11 @@ use crate::{
     schemas,
 };
 use connect_api::{Error, Result, record::Record};
-use schema::data::{Data, Schema, Value};
-use sql_plan::{
+use ksql_plan::{
     eval::{Program, Scope, Scratch, compile, conform},
     text::{Expression, Field, SqlType},
 };
+use schema::data::{Data, Schema, Value};
 use std::{borrow::Cow, sync::Arc};
 
 /// The way from a pseudocolumn to a field in it.

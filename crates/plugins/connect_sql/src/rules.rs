@@ -1,7 +1,7 @@
 //! Parses the settings that hold SQL.
 use crate::schemas;
 use connect_api::{Error, Result, config_def::Config, payload::Parts};
-use sql_plan::{
+use ksql_plan::{
     functions::Functions,
     text::{self, Expression, Field, FunctionStatement, Position, TimeUnit, fragments},
 };

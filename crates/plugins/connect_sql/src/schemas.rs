@@ -1,7 +1,7 @@
 //! Converts between the schemas of Connect and the types of SQL.
 use connect_api::{Error, Result};
+use ksql_plan::text::{Field, SqlType};
 use schema::data::{Kind, Logical, Schema, Value};
-use sql_plan::text::{Field, SqlType};
 
 const PRECISION: &str = "connect.decimal.precision";
 /// The digits before the point of a decimal whose schema has no precision.

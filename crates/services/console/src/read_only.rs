@@ -2,8 +2,8 @@
 //! and which one with masks does.
 use crate::error::Error;
 use axum::http::StatusCode;
+use ksql_plan::text::{self, Statement};
 use serde::Deserialize;
-use sql_plan::text::{self, Statement};
 
 /// What the page's catalogue sends. Other lists of PostgreSQL's dialect can quote rows in errors.
 const LIST_OF_SOURCES: &str = "SHOW SOURCES;";

@@ -5,11 +5,15 @@ use ksql::{
     runtime::results::memory_of_row,
     state::KsqlEngine,
 };
+use ksql_plan::{catalogue::Schema, postgres::KsqlType, text::ColumnRole};
+use ksql_topology::{
+    format::json::{Dates, write},
+    topology::ResultRow,
+};
 use postgres_wire::{Context, DATABASE, SessionState, codes, internal_error};
 use query::{Column, Cursor, Error, Result, SqlState, Value, Zone};
 use schema::data::Value as Datum;
 use sql_catalog::engine::{Engine, Session};
-use sql_plan::{catalogue::Schema, postgres::KsqlType, text::ColumnRole};
 use sql_runtime::{
     request::reply::{LARGE_ROW_BYTES, MAX_BUFFERED_ROWS, with_hint},
     rights::access::Access,
@@ -20,10 +24,6 @@ use sql_statements::adhoc::{
     limits::MEMORY,
     runner::{QueryRunner, spawn_limited},
     sessions::SessionEntry,
-};
-use sql_topology::{
-    format::json::{Dates, write},
-    topology::ResultRow,
 };
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};

@@ -8,6 +8,7 @@ use ksql::{
     request::statement::{KsqlText, StatementKind, is_adhoc_query},
     state::KsqlEngine,
 };
+use ksql_plan::text::{self, Description, ParsedStatement, SourceKind};
 use postgres_wire::{PUBLIC, WriteTarget, WriteVerb, explained_query, parse_definition};
 use query::{
     Error, Result, SqlState,
@@ -17,7 +18,6 @@ use sql_catalog::{
     catalog::{objects::ksql_name, relation::Relation},
     engine::{Engine, Session, Topics},
 };
-use sql_plan::text::{self, Description, ParsedStatement, SourceKind};
 use sql_runtime::request::dialect::{DIALECT_SETTING, Dialect};
 use sql_statements::statements::request::{PostgresStatement, ViewRequest, names_topic};
 use std::sync::Arc;

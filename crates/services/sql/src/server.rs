@@ -32,6 +32,7 @@ pub use ksql::{
     },
     runner::Runner,
 };
+pub use ksql_topology::topology::Host;
 pub use sql_catalog::engine::{client_config, review_settings};
 pub use sql_runtime::{
     cluster::{
@@ -47,14 +48,13 @@ pub use sql_runtime::{
         reply::Warnings,
     },
 };
-pub use sql_topology::topology::Host;
 
 use components::Components;
 use config::policy::Notice;
 use ksql::{entities::render, reading::transient::SelectOptions, rights::checks::source_names};
+use ksql_plan::text::SourceNames;
 use serde_json::Value;
 use sql_catalog::engine::Session;
-use sql_plan::text::SourceNames;
 use sql_runtime::{
     context::{
         environment::{self, Environment},

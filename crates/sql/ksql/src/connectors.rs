@@ -1,9 +1,9 @@
 //! Connectors in this dialect: each statement becomes requests to the Connect worker.
 use crate::state::{ConnectorSummary, Response};
 use connect_api::status::ConnectorStatus;
+use ksql_plan::text::{Description, Expression, Listing, Property, Statement};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use sql_plan::text::{Description, Expression, Listing, Property, Statement};
 use sql_runtime::{
     connect_worker::{Worker, refused},
     request::failure::Failure,

@@ -6,13 +6,13 @@ use crate::{
         QueryOffsets, QueryState, QuerySummary, Response, SourceDescription, Statistic,
     },
 };
-use serde_json::{Map, Value, json};
-use sql_catalog::engine::TopicInfo;
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Schema, Source, WindowInfo},
     functions::{Form, Function, Parameter},
     text::{ColumnRole, Field, SourceKind, SqlType},
 };
+use serde_json::{Map, Value, json};
+use sql_catalog::engine::TopicInfo;
 
 pub fn render(response: &StatementResponse) -> Value {
     let mut entity = entity(&response.statement, &response.response);
@@ -425,7 +425,7 @@ fn type_info(kind: &SqlType) -> Value {
 
 /// Columns as ksqlDB describes them. Keys of a window have its bounds behind them.
 pub fn fields(schema: &Schema) -> Value {
-    let field = |column: &sql_plan::text::Column| {
+    let field = |column: &ksql_plan::text::Column| {
         let mut field = json!({ "name": column.name, "schema": type_info(&column.kind) });
         match &column.role {
             ColumnRole::Key | ColumnRole::PrimaryKey => field["type"] = "KEY".into(),

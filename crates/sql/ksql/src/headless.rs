@@ -17,8 +17,8 @@ use crate::{
     statements::validation::Validator,
 };
 use known_queries::KnownQueries;
+use ksql_plan::text::{Error, Statement};
 use sql_catalog::engine::Session;
-use sql_plan::text::{Error, Statement};
 use sql_runtime::{
     cluster::{interface::BoxFuture, kafka::await_brokers},
     context::{environment::Environment, session_review::log_notice, shared_engine::SharedEngine},

@@ -13,14 +13,15 @@ use crate::{
     request::statement::KsqlText,
     state::{KsqlEngine, Outcome, StatementError},
 };
-use spelling::Spellings;
-use sql_catalog::engine::{Engine, Session, Topics};
-use sql_plan::{
+use ksql_plan::{
     catalogue::Format,
     inferred::Coverage,
     plan::DdlCommand,
     text::{self, Description, Error, Query, SqlType, Statement},
 };
+use ksql_topology::format::SAMPLED;
+use spelling::Spellings;
+use sql_catalog::engine::{Engine, Session, Topics};
 use sql_runtime::{
     cluster::{interface::BoxFuture, sample::sample, topic_names::topic_named},
     context::{environment::Environment, shared_engine::SharedEngine},
@@ -28,7 +29,6 @@ use sql_runtime::{
     rights::{access::Access, user_limits::UserLimits},
     runtime::omissions::FAILS_ON_BAD_RECORD,
 };
-use sql_topology::format::SAMPLED;
 use std::{collections::BTreeMap, sync::Arc};
 use survey::TopicSurvey;
 

@@ -1,6 +1,6 @@
 //! Plans and runs ksqlDB's dialect, which gets no new features.
 //!
-//! Its syntax is in `sql_plan`. Its state is the guest of the engine in `sql_catalog`, because both
+//! Its syntax is in `ksql_plan`. Its state is the guest of the engine in `sql_catalog`, because both
 //! dialects have one namespace and one command topic. Of SQL's server, only `mainstem-sql` depends
 //! on this crate.
 //!

@@ -19,8 +19,8 @@ pub(crate) use pull::row_of_no_input;
 pub(crate) use select::limit_of;
 pub(crate) use topics::with_clause_notices;
 
+use ksql_plan::text::Error;
 use sql_catalog::engine::Engine;
-use sql_plan::text::Error;
 
 type Result<T, E = Error> = std::result::Result<T, E>;
 

@@ -32,7 +32,7 @@ use client::{
     Admin,
     admin::{GroupFilter, GroupState},
 };
-use sql_plan::plan::QueryPlan;
+use ksql_plan::plan::QueryPlan;
 use sql_runtime::{
     cluster::interface::{BoxFuture, ClusterError},
     commands::log::CommandLog,

@@ -4,19 +4,19 @@
 //! adds them. Columns that a statement does declare are registered by [`register`], as ksqlDB does
 //! it, before the first record comes.
 use config::policy::Notice;
-use schema::{
-    SchemaId,
-    data::{Kind, Logical, Schema as DataSchema},
-    registry::Registry,
-};
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Feature, Format, FormatInfo, Formats, READER_SCHEMA_ID, Schema, SourceProperties},
     plan::{DdlCommand, Plan, Settings},
     text::{
         Column, ColumnRole, Error, Field, Location, ParsedStatement, SourceKind, SqlType, Statement,
     },
 };
-use sql_topology::format::{Codec, Topic, format_of, schema_codec};
+use ksql_topology::format::{Codec, Topic, format_of, schema_codec};
+use schema::{
+    SchemaId,
+    data::{Kind, Logical, Schema as DataSchema},
+    registry::Registry,
+};
 use std::sync::Arc;
 
 type Result<T> = std::result::Result<T, Error>;
@@ -90,7 +90,7 @@ fn changed_columns(event: &[Column], key: &[Column]) -> Result<Vec<Column>> {
         .find(|column| column.name.eq_ignore_ascii_case("after"));
     let Some(
         after @ Column {
-            kind: sql_plan::text::SqlType::Struct(fields),
+            kind: ksql_plan::text::SqlType::Struct(fields),
             ..
         },
     ) = after

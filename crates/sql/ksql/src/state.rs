@@ -37,6 +37,12 @@ pub use response::{
 };
 pub use selection::{LookupKey, Refusal, Scope, Selection};
 
+use ksql_plan::{
+    catalogue::{Catalogue, DeclaredTiming},
+    plan::{Planner, QueryPlan, Settings},
+    text::{Error, Query, Statement},
+};
+use ksql_topology::topology::AggregateOptions;
 use schema::registry::Registry;
 use serde_json::{Map, Value};
 use sql_catalog::engine::{
@@ -44,12 +50,6 @@ use sql_catalog::engine::{
     ownership::OWNER,
     settings::{COLLECT_LIMITS, override_with},
 };
-use sql_plan::{
-    catalogue::{Catalogue, DeclaredTiming},
-    plan::{Planner, QueryPlan, Settings},
-    text::{Error, Query, Statement},
-};
-use sql_topology::topology::AggregateOptions;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{

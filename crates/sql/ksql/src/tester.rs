@@ -14,25 +14,25 @@ mod script;
 pub use assertions::Judge;
 pub use compare::equal;
 pub use json::{Case, cases, definition, register_schemas};
+pub use ksql_topology::format::parse_exactly;
 pub use records::record;
 pub use row_assertion::RowAssertion;
 pub use script::expanded;
 pub use script::{ScriptTest, script_tests};
-pub use sql_topology::format::parse_exactly;
 
 use crate::{
     planner::KsqlPlanner,
     registry::register,
     state::{ExternalRequest, KsqlEngine, Outcome, Write, new_engine},
 };
+use ksql_plan::{
+    catalogue::{Catalogue, Source, SourceProperties},
+    text::{self, Error, ParsedStatement, Statement},
+};
 use parking_lot::Mutex;
 use queries::Query;
 use schema::registry::{Memory, Registry};
 use sql_catalog::engine::{Engine, Insertion, Progress, Session, TopicInfo, Topics};
-use sql_plan::{
-    catalogue::{Catalogue, Source, SourceProperties},
-    text::{self, Error, ParsedStatement, Statement},
-};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::InputRecord;
 

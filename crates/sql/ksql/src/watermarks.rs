@@ -2,7 +2,7 @@
 //!
 //! Persistent queries get theirs from Streams. The server only tells it which query writes which
 //! topic.
-use sql_plan::plan::Step;
+use ksql_plan::plan::Step;
 
 /// Whether a query only moves rows to other partitions, as a repartition topic does.
 pub(crate) fn only_repartitions(plan: &Step) -> bool {

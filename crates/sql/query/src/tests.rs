@@ -465,10 +465,10 @@ fn calls_the_functions_of_persistent_queries() {
 
 #[test]
 fn only_the_keys_of_structs_ignore_case() {
+    use ksql_plan::postgres::KsqlValue;
     use schema::data::Value as Datum;
-    use sql_plan::postgres::KsqlValue;
     let has_key = |kind, value| {
-        Value::from_sql(value, &sql_plan::text::parse_type(kind).unwrap())
+        Value::from_sql(value, &ksql_plan::text::parse_type(kind).unwrap())
             .as_json()
             .get("zipCode")
             .is_some()
@@ -505,9 +505,9 @@ fn dissimilar_records_are_shown_but_not_compared() {
 
 #[test]
 fn a_struct_ignores_case_after_it_is_changed_or_nested() {
+    use ksql_plan::postgres::KsqlValue;
     use schema::data::Value as Datum;
-    use sql_plan::postgres::KsqlValue;
-    let kind = sql_plan::text::parse_type("STRUCT<zipCode INT>").unwrap();
+    let kind = ksql_plan::text::parse_type("STRUCT<zipCode INT>").unwrap();
     let address = Value::from_sql(Datum::Struct([Datum::Int32(1)].into()), &kind);
     for expression in [
         "$1 - 'x'",

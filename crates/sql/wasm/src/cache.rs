@@ -1,7 +1,7 @@
 //! Finds a module for the process: among the files of a test, the compiled ones, or in a library.
 use crate::{Error, Library, library::check_new, module::Module};
+use ksql_plan::text::{Definition, Export};
 use parking_lot::Mutex;
-use sql_plan::text::{Definition, Export};
 use std::sync::{Arc, Weak};
 
 /// So many modules stay compiled although nothing uses them.

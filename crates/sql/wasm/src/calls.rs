@@ -9,13 +9,13 @@ use crate::{
     module::Module,
     values::Arguments,
 };
-use parking_lot::Mutex;
-use schema::data::Value;
-use sql_plan::{
+use ksql_plan::{
     eval::{LogEntry, RowError, Scratch},
     functions::{GuestFunction, Linker},
     text::{Definition, Export},
 };
+use parking_lot::Mutex;
+use schema::data::Value;
 use std::{
     cell::Cell,
     collections::BTreeMap,

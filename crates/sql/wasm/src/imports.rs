@@ -1,7 +1,7 @@
 //! The functions that a guest can import: `mainstem_v1`, and as much of WASI as the runtimes of
 //! languages need to start.
 use crate::{limits::Account, values::check_signature};
-use sql_plan::eval::Scratch;
+use ksql_plan::eval::Scratch;
 use wasmi::{
     Caller, Error, Extern, Func, FuncType, ImportType, Memory, Store, TrapCode, Val,
     ValType::{self, I32, I64},

@@ -5,9 +5,9 @@ use crate::{
     module::{BUFFER, Module},
     values::{self, Arguments},
 };
+use ksql_plan::{eval::Scratch, text::SqlType};
 use parking_lot::Mutex;
 use schema::data::Value;
-use sql_plan::{eval::Scratch, text::SqlType};
 use std::{
     sync::atomic::Ordering,
     time::{Duration, Instant},

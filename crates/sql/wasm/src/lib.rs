@@ -8,7 +8,7 @@
 //!
 //! - A guest has no files, sockets or environment, and all that it returns is checked.
 //! - An instance is discarded after a trap, and the call is tried once in a new one.
-//! - A limit or a missing module is a [fatal](sql_plan::eval::RowError::fatal) error, and never
+//! - A limit or a missing module is a [fatal](ksql_plan::eval::RowError::fatal) error, and never
 //!   NULL.
 //!
 //! The limits, the metrics and the compiled modules belong to the process.
@@ -48,5 +48,5 @@ pub enum Error {
 
 /// Lets the expressions of this process call modules.
 pub fn install() {
-    sql_plan::functions::set_runtime(|| Box::new(calls::Pools::default()));
+    ksql_plan::functions::set_runtime(|| Box::new(calls::Pools::default()));
 }

@@ -13,8 +13,8 @@ use client::{
     admin::{CreateOptions, NewTopic},
     producer::Record,
 };
+use ksql_plan::eval::Scratch;
 use serde::{Deserialize, Serialize};
-use sql_plan::eval::Scratch;
 use std::{fmt, pin::Pin, time::Duration};
 use tokio::runtime::{Builder, Handle, RuntimeFlavor};
 

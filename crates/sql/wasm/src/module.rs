@@ -1,6 +1,6 @@
 //! Compiles a module, and checks its imports and exports.
 use crate::{Error, imports, values};
-use sql_plan::text::Definition;
+use ksql_plan::text::Definition;
 use wasmi::{CompilationMode, Config, Engine, ExternType, ValType};
 
 /// The maximum size of a module.

@@ -1,10 +1,10 @@
 //! How values of SQL enter and leave a guest: as a number, as bytes, or as JSON.
-use schema::data::{Decimal, Value};
-use sql_plan::{
+use ksql_plan::{
     eval::{RowError, conform},
     json::{self, Dates, Json},
     text::SqlType,
 };
+use schema::data::{Decimal, Value};
 use wasmi::{FuncType, Val, ValType};
 
 /// Returns `None` for the types that are a pointer and a length.

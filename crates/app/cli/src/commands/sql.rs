@@ -141,7 +141,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
 
 /// The end of an argument also ends a statement. A file without the semicolon may be cut off.
 fn with_semicolon(statements: String) -> String {
-    if sql_plan::text::split(&statements).unfinished.is_some() {
+    if ksql_plan::text::split(&statements).unfinished.is_some() {
         statements + "\n;"
     } else {
         statements
@@ -167,7 +167,7 @@ fn before_exit(statements: &str) -> usize {
         let word = line.trim().trim_end_matches(';').to_ascii_lowercase();
         let leaves = matches!(word.as_str(), "exit" | "quit");
         if leaves
-            && sql_plan::text::split(&statements[..start])
+            && ksql_plan::text::split(&statements[..start])
                 .unfinished
                 .is_none()
         {

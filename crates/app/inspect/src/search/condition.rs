@@ -11,13 +11,13 @@ mod times;
 
 use super::{Field, Side};
 use client::consumer::Record;
-use reference::{Documents, Reference, Typed};
-use schema::data::Value;
-use sql_plan::{
+use ksql_plan::{
     eval::{OVER_BUDGET, Program, RowError, Scope, Scratch, compile},
     functions::Functions,
     text::{self, Expression, SqlType, Statement},
 };
+use reference::{Documents, Reference, Typed};
+use schema::data::Value;
 
 const MAX_LENGTH: usize = 4000;
 const MAX_PROGRAMS: usize = 64;

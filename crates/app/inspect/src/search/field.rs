@@ -1,9 +1,9 @@
 //! Pure: turns keys, values and headers into text, and recognises the formats that need no
 //! registry.
+use ksql_plan::{envelope::Envelope, json::Json};
 use schema::{KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
-use sql_plan::{envelope::Envelope, json::Json};
 use std::borrow::Cow;
 
 /// The format that a person has chosen.

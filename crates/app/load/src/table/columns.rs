@@ -4,11 +4,11 @@ use crate::{
     Column, Error, Observer, Options, Plan, Result, Source, options::NamedType, survey::position,
 };
 use file_io::format::codec::split_ending;
+use ksql_plan::text::SqlType;
 use query::Type;
 use schema::infer::{Ambiguity, ColumnSurvey, ColumnType};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sql_plan::text::SqlType;
 
 /// The server's description of a table. A new one has no columns.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -9,9 +9,9 @@ use crate::{
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use file_io::format::excerpt;
+use ksql_plan::{json::write_text, text::SqlType};
 use query::Type;
 use schema::infer::{Cell, read_infinity};
-use sql_plan::{json::write_text, text::SqlType};
 use std::fmt::Write;
 
 impl Plan {

@@ -8,7 +8,7 @@ use super::{
 use crate::error::{Error, Result};
 use client::consumer::Record;
 use inspect::search::{Condition, Subject};
-use sql_plan::json::Json;
+use ksql_plan::json::Json;
 
 pub(super) struct Filter {
     connector: Option<String>,

@@ -8,7 +8,7 @@ use super::decode::{Field, Format};
 use crate::settings::rules::TopicRules;
 use config::{Properties, policy::Refusal};
 use inspect::dead_letters::{may_quote_record, origins_by_name};
-use sql_plan::json::Json;
+use ksql_plan::json::Json;
 
 pub(crate) const PREFIX: &str = "mainstem.console.mask.";
 const HIDDEN: &str = "****";

@@ -16,8 +16,8 @@ use crate::{
 use axum::http::StatusCode;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use inspect::dead_letters::names_origin;
+use ksql_plan::envelope::Envelope;
 use serde_json::Value;
-use sql_plan::envelope::Envelope;
 
 pub(super) struct View {
     pub(super) decoder: Decoder,

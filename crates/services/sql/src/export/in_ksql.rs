@@ -3,10 +3,10 @@ use ksql::{
     request::statement::{parse_ksql, terminated},
     state::{KsqlEngine, PersistentQuery},
 };
+use ksql_plan::text::{ColumnRole, Expression, Property, SourceKind, Statement, quoted};
 use postgres_wire::parse_definition;
 use serde_json::Value;
 use sql_catalog::engine::{Engine, Topics, settings::check_setting, to_text};
-use sql_plan::text::{ColumnRole, Expression, Property, SourceKind, Statement, quoted};
 use sql_relations::connectors::clause::{literal, placeholder};
 use sql_runtime::request::dialect::DIALECT_SETTING;
 use sql_statements::{adhoc::guest::ExportedObject, statements::export::secrets::ExportedSecrets};

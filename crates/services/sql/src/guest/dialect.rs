@@ -9,13 +9,13 @@ use ksql::{
     rights::checks::visible_names,
     state::KsqlEngine,
 };
-use parking_lot::Mutex;
-use postgres_wire::{PUBLIC, table_oid};
-use sql_catalog::engine::{Engine, Session, Topics};
-use sql_plan::{
+use ksql_plan::{
     catalogue::Source,
     text::{SourceKind, quoted},
 };
+use parking_lot::Mutex;
+use postgres_wire::{PUBLIC, table_oid};
+use sql_catalog::engine::{Engine, Session, Topics};
 use sql_runtime::rights::access::Access;
 use sql_statements::adhoc::{
     guest::{ExportedObject, GuestDialect, GuestKind, GuestTable, GuestTables, Pending},

@@ -3,8 +3,8 @@
 //! Such a query reads the view's topic. Until it is compacted, that topic also has rows which the
 //! view no longer shows, and a grant does not give those. So a grant covers no push query.
 use ksql::state::KsqlEngine;
+use ksql_plan::text::Statement;
 use sql_catalog::catalog::relation::Relation;
-use sql_plan::text::Statement;
 use sql_runtime::{
     request::failure::Failure,
     rights::{access::Access, roles::Roles},

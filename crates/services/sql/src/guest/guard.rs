@@ -9,10 +9,11 @@ use ksql::{
     runtime::results::memory_of_row,
     state::KsqlEngine,
 };
+use ksql_plan::text::{Field, ParsedStatement, Statement};
+use ksql_topology::public::PublicLayout;
 use postgres_wire::codes;
 use query::{Error, Result};
 use sql_catalog::catalog::{definition::Definition, relation::Relation};
-use sql_plan::text::{Field, ParsedStatement, Statement};
 use sql_relations::{connectors::upstream::HIDDEN_WARNING, running::Relations};
 use sql_runtime::{
     cluster::brokers::{NOT_READY, until_stable},
@@ -22,7 +23,6 @@ use sql_runtime::{
     },
 };
 use sql_statements::subscriptions::follower::{changed, dropped};
-use sql_topology::public::PublicLayout;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,

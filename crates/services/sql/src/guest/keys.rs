@@ -2,9 +2,9 @@
 //! never too few.
 use super::tables::SourceTable;
 use ksql::state::{KeyCondition, KeyFilter};
+use ksql_plan::text::SqlType;
 use query::{Condition, Constraint, Value};
 use schema::data::Value as SqlValue;
-use sql_plan::text::SqlType;
 
 fn conditions<'a>(
     table: &'a SourceTable,

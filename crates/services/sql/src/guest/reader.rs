@@ -15,11 +15,11 @@ use ksql::{
     statements::{executor::Executor, log_stream::LogStream},
     tables::reader::{self, TableReader},
 };
+use ksql_plan::postgres::KsqlValue;
 use postgres_wire::codes;
 use query::{Constraint, Error, Result, ScanRequest, SqlState, Value};
 use schema::registry::Registry;
 use sql_catalog::catalog::definition::ViewSource;
-use sql_plan::postgres::KsqlValue;
 use sql_runtime::{
     request::{failure::Failure, reply::Warnings},
     rights::credentials::PeerCredentials,

@@ -3,16 +3,16 @@ use super::{
     tables::{SourceField, SourceTable},
     topic_rows::column_value,
 };
-use postgres_wire::codes;
-use query::{Error, Result, ScanRequest, Value};
-use schema::{data::Value as Datum, infer::UNDECLARED_SCALE, registry::Registry};
-use sql_plan::eval::LogEntry;
-use sql_runtime::runtime::outage::RegistryWait;
-use sql_statements::adhoc::{guest::GuestDecoder, problem::Problem};
-use sql_topology::{
+use ksql_plan::eval::LogEntry;
+use ksql_topology::{
     format::format_of,
     topology::{Host, RowScanner},
 };
+use postgres_wire::codes;
+use query::{Error, Result, ScanRequest, Value};
+use schema::{data::Value as Datum, infer::UNDECLARED_SCALE, registry::Registry};
+use sql_runtime::runtime::outage::RegistryWait;
+use sql_statements::adhoc::{guest::GuestDecoder, problem::Problem};
 use std::{cell::RefCell, mem::swap, sync::Arc};
 use streams::InputRecord;
 

@@ -1,17 +1,17 @@
 //! ksqlDB's streams, tables and views with PostgreSQL's names and types.
 use base::CollectOrdered;
 use ksql::{planner::KsqlPlanner, state::KsqlEngine};
+use ksql_plan::{
+    catalogue::{PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
+    postgres::KsqlType,
+    text::{self, SourceKind, SqlType, Statement, quoted},
+};
+use ksql_topology::topology::RowScanner;
 use parking_lot::Mutex;
 use postgres_wire::PUBLIC;
 use query::{Column, Table, Type};
 use schema::data::Value as Datum;
 use sql_catalog::engine::{Engine, Session};
-use sql_plan::{
-    catalogue::{PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
-    postgres::KsqlType,
-    text::{self, SourceKind, SqlType, Statement, quoted},
-};
-use sql_topology::topology::RowScanner;
 use std::sync::Arc;
 
 /// A stream or table, as a query sees it.

@@ -4,6 +4,12 @@
 //! this reader gives. All other readers of topics use the decoder of sources.
 
 use super::tables::{Part, SourceField, SourceTable};
+use ksql_plan::{
+    catalogue::Format,
+    postgres::KsqlValue,
+    text::{Error, Field, SqlType},
+};
+use ksql_topology::format::{Codec, Topic, format_of, json::Json};
 use query::{SqlState, Type, Value, Zone};
 use row_formats::record_parts::{self, RawJson, document, json_string, printable};
 use schema::{
@@ -12,12 +18,6 @@ use schema::{
     infer::{Texts, without_padding},
     registry::Registry,
 };
-use sql_plan::{
-    catalogue::Format,
-    postgres::KsqlValue,
-    text::{Error, Field, SqlType},
-};
-use sql_topology::format::{Codec, Topic, format_of, json::Json};
 use std::{borrow::Cow, cell::LazyCell, collections::BTreeSet, sync::Arc};
 use streams::InputRecord;
 

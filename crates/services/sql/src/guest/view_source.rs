@@ -7,6 +7,16 @@ use super::{
 };
 use client::partition_for_key;
 use incremental::SourceFilter;
+use ksql_plan::{
+    catalogue::{Schema, Source},
+    eval::RowError,
+    postgres::KsqlType,
+    text::SourceKind,
+};
+use ksql_topology::{
+    format::Codec,
+    topology::{Host, RowScanner, SourceReader},
+};
 use parking_lot::Mutex;
 use query::{Error, SqlState, Table, Value};
 use schema::data::Value as Datum;
@@ -15,18 +25,8 @@ use sql_catalog::catalog::{
     definition::ViewSource,
     record_source::{RecordKind, RecordSource, StoredField, StoredPart},
 };
-use sql_plan::{
-    catalogue::{Schema, Source},
-    eval::RowError,
-    postgres::KsqlType,
-    text::SourceKind,
-};
 use sql_relations::views::context::DecoderRequest;
 use sql_runtime::runtime::outage::RegistryWait;
-use sql_topology::{
-    format::Codec,
-    topology::{Host, RowScanner, SourceReader},
-};
 use sql_views::{Decoded, Fault, RowDecoder, SourceRow};
 use std::sync::{
     Arc,

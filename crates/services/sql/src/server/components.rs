@@ -20,6 +20,7 @@ use ksql::{
     },
     tables::{cache::Views, reader::TableReader},
 };
+use ksql_topology::topology::Host;
 use parking_lot::Mutex;
 use sql_catalog::engine::find_setting;
 use sql_relations::{
@@ -39,7 +40,6 @@ use sql_runtime::{
     service::Service,
 };
 use sql_statements::adhoc::{limits::AdHocLimits, runner::QueryRunner};
-use sql_topology::topology::Host;
 use std::sync::Arc;
 
 /// The parts that the ports and the public API call. No part knows this struct.

@@ -25,9 +25,9 @@ use ksql::{
     state::{Response, dialect_warning},
     statements::{executor::Executor, log_stream::LogStream},
 };
+use ksql_plan::text::Statement;
 use query::{SqlState, definition};
 use sql_catalog::engine::{Engine, Session};
-use sql_plan::text::Statement;
 use sql_runtime::{
     commands::log::CommandLog,
     context::{session_review::SessionReview, shared_engine::SharedEngine},

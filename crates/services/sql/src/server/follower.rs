@@ -6,8 +6,8 @@ use ksql::{
     state::{Action, KsqlEngine, new_engine},
     tables::cache::{self, Views},
 };
+use ksql_plan::catalogue::DeclaredTiming;
 use sql_catalog::{engine::Engine, views::family::trunks_and_views};
-use sql_plan::catalogue::DeclaredTiming;
 use sql_relations::{
     relations::{copy_namespaces, sources::service::Sources, tables::journals::StoredTables},
     view_swaps,

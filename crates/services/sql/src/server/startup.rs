@@ -4,6 +4,7 @@ use ksql::{
     headless::transition_topic, persistent::applications::Queries, request::script::needs_catalog,
     state::KsqlEngine,
 };
+use ksql_topology::topology::Host;
 use sql_catalog::engine::{NewTopic, find_setting};
 use sql_runtime::{
     cluster::{interface::ClusterError, kafka::await_brokers},
@@ -11,7 +12,6 @@ use sql_runtime::{
     context::environment::Environment,
     request::failure::Failure,
 };
-use sql_topology::topology::Host;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 

@@ -13,6 +13,8 @@ mod takeover;
 
 use super::*;
 use ksql::state::{Response, StatementError};
+use ksql_plan::eval::LogEntry;
+use ksql_topology::topology::ResultRow;
 use parking_lot::Mutex;
 use schema::{
     data::Value as Data,
@@ -20,9 +22,7 @@ use schema::{
 };
 use serde_json::{Value, json};
 use sql_catalog::engine::{Insertion, NewTopic, Topics, find_setting};
-use sql_plan::eval::LogEntry;
 use sql_runtime::runtime::row_memory;
-use sql_topology::topology::ResultRow;
 use std::{sync::Barrier, time::Duration};
 use streams::InputRecord;
 use tokio::time::timeout;

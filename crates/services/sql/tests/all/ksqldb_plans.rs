@@ -2,10 +2,10 @@
 //!
 //! `KSQLDB_PLANS` names the folder `historical_plans` of ksqlDB's source. Its licence keeps it out of this project.
 use ksql::state::{Action, KsqlEngine, new_engine};
+use ksql_plan::functions::Functions;
+use ksql_topology::topology::{Host, topology};
 use schema::registry::Memory;
 use serde_json::{Value, json};
-use sql_plan::functions::Functions;
-use sql_topology::topology::{Host, topology};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,

@@ -6,11 +6,11 @@ use client::{
     producer,
 };
 use ksql::state::{KsqlEngine, new_engine};
+use ksql_topology::topology::Host;
 use mainstem_sql::server::{Applications, Cluster, KafkaCluster, Parts, Rows, Server};
 use schema::registry::Registry;
 use serde_json::Value;
 use sql_catalog::engine::{NewTopic, Session};
-use sql_topology::topology::Host;
 use std::{
     collections::BTreeMap,
     sync::{

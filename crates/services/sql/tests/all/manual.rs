@@ -3,14 +3,14 @@
 //! `MAINSTEM_WRITE_DOCS=1 cargo test -p mainstem-sql --test all manual` writes the list of functions again.
 
 use ksql::tester::script_tests;
-use mainstem_sql::server::{MemoryCluster, Parts, Server};
-use schema::registry::Memory;
-use sql_catalog::engine::Session;
-use sql_plan::{
+use ksql_plan::{
     functions::{Functions, reference},
     text::{self, Statement},
 };
-use sql_topology::topology::Host;
+use ksql_topology::topology::Host;
+use mainstem_sql::server::{MemoryCluster, Parts, Server};
+use schema::registry::Memory;
+use sql_catalog::engine::Session;
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
 #[test]

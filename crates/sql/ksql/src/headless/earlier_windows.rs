@@ -5,13 +5,13 @@
 //! topic among the query's own says that it began with the present rules.
 use super::HeadlessScript;
 use crate::state::{KsqlEngine, Write};
+use ksql_plan::{
+    plan::Step,
+    text::{Emit, Error, Statement, WindowShape, parse_window},
+};
 use sql_catalog::engine::{
     AWAITS_ALL_SOURCES, NewTopic, REOPENS_SESSIONS, Session, Topics, find_setting,
     old_defaults::CLOSES_SESSIONS,
-};
-use sql_plan::{
-    plan::Step,
-    text::{Emit, Error, Statement, WindowShape, parse_window},
 };
 use std::collections::BTreeMap;
 

@@ -12,15 +12,15 @@ use crate::{
     persistent::applications::prefix,
     state::{Command, KsqlEngine, Write},
 };
+use ksql_plan::{
+    plan::{DdlCommand, QueryPlan, upgraded},
+    text::{ParsedStatement, Statement},
+};
 use rebuilds::{Phases, Predecessor, read_phases};
 use serde::{Deserialize, Serialize};
 use sql_catalog::engine::{
     CURRENT_TABLES, Engine, Insertion, KEEPS_HISTORIES, NewTopic, RESULT_RETENTION, Topics,
     find_setting,
-};
-use sql_plan::{
-    plan::{DdlCommand, QueryPlan, upgraded},
-    text::{ParsedStatement, Statement},
 };
 use sql_runtime::{
     cluster::{interface::ClusterError, kafka::await_brokers},
@@ -109,7 +109,7 @@ impl KnownQueries {
         let phases = read_phases(environment).await?;
         let parsed = pieces
             .iter()
-            .filter_map(|piece| sql_plan::text::parse(piece).ok()?.pop());
+            .filter_map(|piece| ksql_plan::text::parse(piece).ok()?.pop());
         let statements = parsed.map(|it| it.statement.to_string()).collect();
         Ok(Self {
             topic,

@@ -2,14 +2,14 @@
 //!
 //! The type holds every sampled value. Where values disagree, it is STRING, which holds any JSON.
 //! Statements on the bare name of a topic rely on these types, so they stay as they are.
-use schema::infer::{self, Numbers};
-use sql_plan::{
+use ksql_plan::{
     catalogue::Format,
     envelope::{ANY_DECIMAL, Envelope, payload_type},
     inferred::{MAX_DEPTH, MAX_FIELDS, column_name},
     text::{Field, SqlType},
 };
-use sql_topology::format::{json::Json, may_mean_payload};
+use ksql_topology::format::{json::Json, may_mean_payload};
+use schema::infer::{self, Numbers};
 
 /// Digits before the point, with room for sums.
 const WHOLE_DIGITS: u32 = 36;

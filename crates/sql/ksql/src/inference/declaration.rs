@@ -2,17 +2,17 @@
 //! block on the registry.
 use super::columns;
 use crate::registry::sql_type;
+use ksql_plan::{
+    catalogue::{Format, FormatInfo, is_system_column},
+    inferred::column_name,
+    text::{Error, Field, SqlType, quoted_if_needed},
+};
+use ksql_topology::format::schema_codec;
 use schema::{
     Codec, SchemaId,
     data::Schema,
     registry::{self, Registry},
 };
-use sql_plan::{
-    catalogue::{Format, FormatInfo, is_system_column},
-    inferred::column_name,
-    text::{Error, Field, SqlType, quoted_if_needed},
-};
-use sql_topology::format::schema_codec;
 use std::sync::Arc;
 use streams::InputRecord;
 

@@ -2,8 +2,8 @@
 //!
 //! Inferred columns are in upper case. A query that has only the data's spelling gets that instead.
 
+use ksql_plan::text::{Field, Query, SelectItem, SqlType, quoted};
 use schema::infer::Shape;
-use sql_plan::text::{Field, Query, SelectItem, SqlType, quoted};
 
 /// The text of a query, with names in upper case unless they are in backticks. The default
 /// changes no name.

@@ -1,12 +1,12 @@
 //! Pure: what the sample of a topic shows beyond the columns of its bare name.
 
-use row_formats::record_parts::document;
-use schema::infer::{Shape, Texts};
-use sql_plan::{
+use ksql_plan::{
     envelope::Envelope,
     inferred::{Coverage, sql_type},
     text::SqlType,
 };
+use row_formats::record_parts::document;
+use schema::infer::{Shape, Texts};
 use sql_runtime::request::dialect::words_of;
 use streams::InputRecord;
 

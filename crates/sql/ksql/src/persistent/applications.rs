@@ -20,17 +20,17 @@ use crate::{
 };
 use client::Admin;
 use futures_util::FutureExt as _;
+use ksql_plan::{catalogue::DeclaredTiming, plan::QueryPlan};
+use ksql_topology::topology::Host;
 use parking_lot::{Mutex, MutexGuard};
 use running::{RunningQuery, TargetState};
 use sql_catalog::engine::{KEEPS_HISTORIES, is_exactly_once, streams_settings};
-use sql_plan::{catalogue::DeclaredTiming, plan::QueryPlan};
 use sql_runtime::{
     cluster::interface::BoxFuture,
     context::blocking::blocking,
     runtime::applications::{ApplicationHost, DEFAULT_SESSION_TIMEOUT, QueryApplication},
     subjects::delete_subjects,
 };
-use sql_topology::topology::Host;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,

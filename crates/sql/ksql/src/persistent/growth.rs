@@ -1,7 +1,7 @@
 //! Pure: finds the queries whose results can be far larger than their records.
 //!
 //! Each row has a budget of its own, so a batch of such rows could take all memory.
-use sql_plan::{plan::Step, text::Expression};
+use ksql_plan::{plan::Step, text::Expression};
 
 /// How many times as large as its record a value may be in a batch.
 const MAX_GROWTH: usize = 32;
@@ -62,7 +62,7 @@ fn growth(expression: &Expression) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sql_plan::text::parse_expression;
+    use ksql_plan::text::parse_expression;
 
     #[test]
     fn only_expressions_that_multiply_their_input_are_large() {

@@ -9,16 +9,16 @@ use crate::{
     state::aggregate_options,
 };
 use base::CollectOrdered;
+use ksql_plan::{functions::Functions, plan::QueryPlan};
+use ksql_topology::topology::{Host, Layout, laid_out};
 use parking_lot::{Mutex, MutexGuard};
 use sql_catalog::engine::{Insertion, NewTopic, TopicInfo, Topics, starts_at_latest};
-use sql_plan::{functions::Functions, plan::QueryPlan};
 use sql_runtime::{
     cluster::interface::{
         BoxFuture, Cluster, ClusterError, READ_AHEAD, Read, Reader, Replay, StartAt, TopicRecord,
     },
     runtime::outage::RegistryWait,
 };
-use sql_topology::topology::{Host, Layout, laid_out};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::{InputRecord, OutputRecord};
 use tokio::sync::{Mutex as AsyncMutex, mpsc, watch};

@@ -8,10 +8,10 @@ use crate::{
     runtime::failure_policy::FailurePolicy,
     state::{KsqlEngine, Write, flows::sink_topic},
 };
+use ksql_plan::text::{QuerySelection, Statement};
 use sql_catalog::engine::{
     DEAD_LETTER_TOPIC, Ownership, Session, SinkOrigin, find_setting, to_text,
 };
-use sql_plan::text::{QuerySelection, Statement};
 use sql_runtime::{
     context::shared_engine::SharedEngine, request::failure::Failure, rights::access::Access,
     runtime::applications::ApplicationHost,

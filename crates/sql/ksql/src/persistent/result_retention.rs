@@ -2,17 +2,17 @@
 use super::retention::CHECK_INTERVAL;
 use crate::state::{Write, flows::sink_topic};
 use client::Cluster;
+use ksql_plan::plan::{QueryPlan, Step};
+use ksql_topology::topology::Host;
 use sql_catalog::{
     catalog::sink::RETENTION,
     engine::{RESULT_RETENTION, find_setting},
 };
-use sql_plan::plan::{QueryPlan, Step};
 use sql_runtime::{
     cluster::{interface::ClusterError, topic_settings::topic_settings},
     rights::owner::OwnerRights,
     runtime::result_retention::{LEFT_TO_QUERY, ResultRetention, protect_topic},
 };
-use sql_topology::topology::Host;
 use std::collections::BTreeMap;
 
 /// Lifts the limit of a new stream's topic if its results could expire before their input.

@@ -18,8 +18,8 @@ use client::{
     },
     consumer::{End, Start},
 };
+use ksql_plan::plan::Step;
 use sql_catalog::engine::SinkOrigin;
-use sql_plan::plan::Step;
 use sql_runtime::{cluster::kafka::committed_reader, rights::owner::OwnerRights};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::Topology;

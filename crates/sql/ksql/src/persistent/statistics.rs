@@ -17,13 +17,13 @@ use client::{
     Admin,
     admin::{OffsetSpec, OffsetsOf},
 };
+use ksql_topology::topology::Tally;
 use sql_runtime::{
     cluster::kafka::{offsets, partitions_of},
     context::{environment::Environment, shared_engine::SharedEngine},
     request::failure::Failure,
     rights::access::Access,
 };
-use sql_topology::topology::Tally;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 

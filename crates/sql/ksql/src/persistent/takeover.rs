@@ -17,16 +17,16 @@ use client::{
     admin::{CommittedOffset, IsolationLevel, OffsetSpec, TopicRef},
     consumer::End,
 };
-use samples::{Finding, blocking};
-use sql_plan::{
+use ksql_plan::{
     functions::Functions,
     plan::{QueryPlan, Step},
 };
-use sql_runtime::{cluster::interface::ClusterError, runtime::applications::REBUILT};
-use sql_topology::topology::{
+use ksql_topology::topology::{
     AggregateOptions, Host, Inventory, Layout, Naming, PartitionCheck, RowCounts, RowRules,
     StoredTable, laid_out_with,
 };
+use samples::{Finding, blocking};
+use sql_runtime::{cluster::interface::ClusterError, runtime::applications::REBUILT};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,

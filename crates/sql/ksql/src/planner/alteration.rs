@@ -8,8 +8,7 @@ use crate::state::{
     rebuild::{Handover, Request},
     rebuilt_id,
 };
-use sql_catalog::engine::{CommandId, Session, Topics, settings, to_text};
-use sql_plan::{
+use ksql_plan::{
     eval::parse_timestamp,
     plan::{DdlCommand, Plan, Step},
     text::{
@@ -17,6 +16,7 @@ use sql_plan::{
         QuerySelection, RebuildClause, SourceKind, Statement, quoted,
     },
 };
+use sql_catalog::engine::{CommandId, Session, Topics, settings, to_text};
 use std::collections::BTreeSet;
 
 impl KsqlPlanner<'_> {

@@ -6,13 +6,7 @@ use crate::state::{
     describe_function, list_functions,
 };
 use base::CollectOrdered;
-use schema::registry::Memory;
-use sql_catalog::engine::{
-    Session, Topics,
-    settings::{SETTINGS, is_public},
-    to_json_map,
-};
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Schema, Source},
     functions::Functions,
     plan::{Reads, Step},
@@ -21,7 +15,13 @@ use sql_plan::{
         quoted_if_needed,
     },
 };
-use sql_topology::topology::{Host, topology, transient};
+use ksql_topology::topology::{Host, topology, transient};
+use schema::registry::Memory;
+use sql_catalog::engine::{
+    Session, Topics,
+    settings::{SETTINGS, is_public},
+    to_json_map,
+};
 use std::{collections::BTreeSet, sync::Arc};
 
 type Result<T> = std::result::Result<T, StatementError>;

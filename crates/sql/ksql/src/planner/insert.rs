@@ -3,9 +3,7 @@ mod keys;
 
 use super::Result;
 use crate::state::conversion::fitted;
-use schema::{data::Value, registry::Registry};
-use sql_catalog::engine::Insertion;
-use sql_plan::{
+use ksql_plan::{
     catalogue::Source,
     eval::{RowError, Scope, Scratch, compile, printed},
     functions::Functions,
@@ -13,7 +11,9 @@ use sql_plan::{
         Column, Error, Expression, InsertValues, InsertedRows, SourceKind, SqlType, nearest, quoted,
     },
 };
-use sql_topology::format::{Codec, Topic, for_shared_topic, from_json, json::Json};
+use ksql_topology::format::{Codec, Topic, for_shared_topic, from_json, json::Json};
+use schema::{data::Value, registry::Registry};
+use sql_catalog::engine::Insertion;
 use std::sync::Arc;
 
 /// The record that INSERT VALUES with one row writes. The statement has been checked against the catalogue.

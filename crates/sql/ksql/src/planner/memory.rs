@@ -1,10 +1,10 @@
 //! What queries may take of `mainstem.sql.state.memory.bytes` outside their stores.
 use super::{KsqlPlanner, Result};
-use sql_catalog::engine::{Session, find_setting};
-use sql_plan::{
+use ksql_plan::{
     plan::Step,
     text::{Error, WindowShape, parse_window},
 };
+use sql_catalog::engine::{Session, find_setting};
 
 const BUDGET: &str = "mainstem.sql.state.memory.bytes";
 /// What a changed window takes until it is committed.

@@ -8,12 +8,12 @@ use crate::{
     },
 };
 use config::policy::Notice;
-use sql_catalog::engine::{CommandId, Origin, Session, Topics, settings};
-use sql_plan::{
+use ksql_plan::{
     eval::Scratch,
     plan::{DdlCommand, Plan, upgraded},
     text::{CreateAs, CreateSource, Error, ParsedStatement, QuerySelection, Statement, quoted},
 };
+use sql_catalog::engine::{CommandId, Origin, Session, Topics, settings};
 
 impl KsqlPlanner<'_> {
     /// Validates a statement, and decides what it does. Only the session changes. `now_ms` is the time for rows that are inserted without one.

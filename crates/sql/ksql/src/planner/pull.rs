@@ -2,18 +2,18 @@
 
 use super::{KsqlPlanner, Result};
 use crate::state::{KsqlEngine, LookupKey, conversion::fitted, is_column};
-use schema::data::Value;
-use sql_catalog::engine::{Engine, Session};
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Format, Schema, Source},
     eval::{Scope, Scratch, compile},
     functions::Functions,
     text::{Comparison, Error, Expression, Field, Query, SelectItem, SourceKind, SqlType, quoted},
 };
-use sql_topology::{
+use ksql_topology::{
     format::Codec,
     topology::{ResultRow, is_count},
 };
+use schema::data::Value;
+use sql_catalog::engine::{Engine, Session};
 
 const PULL_QUERY_HINT: &str = "Add EMIT CHANGES if you intended to issue a push query.";
 
@@ -104,7 +104,7 @@ pub(crate) fn row_of_no_input(
     schema: &Schema,
     functions: &Functions,
     now_ms: i64,
-) -> Option<std::result::Result<ResultRow, sql_plan::eval::RowError>> {
+) -> Option<std::result::Result<ResultRow, ksql_plan::eval::RowError>> {
     let aggregate = |part: &Expression| match part {
         Expression::Call(call) if functions.is_aggregate(&call.name) => {
             Some(if is_count(&call.name) {

@@ -1,12 +1,12 @@
 //! Plans push queries and pull queries.
 use super::{KsqlPlanner, pull};
 use crate::state::{KsqlEngine, Refusal, Scope, Selection};
-use sql_catalog::engine::{Session, starts_at_latest};
-use sql_plan::{
+use ksql_plan::{
     catalogue::Source,
     plan::Reads,
     text::{ColumnRole, Emit, Error, Query, SourceKind},
 };
+use sql_catalog::engine::{Session, starts_at_latest};
 
 impl KsqlPlanner<'_> {
     /// Plans a push query or pull query.

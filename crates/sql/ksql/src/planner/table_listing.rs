@@ -1,13 +1,13 @@
 //! Shows a stored table in the lists of ksqlDB's dialect, which cannot read it.
 use super::KsqlPlanner;
 use crate::state::Response;
-use postgres_wire::PUBLIC;
-use sql_catalog::catalog::relation::Relation;
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Format, FormatInfo, Formats, Schema, Source},
     postgres::KsqlType,
     text::{ColumnRole, SourceKind},
 };
+use postgres_wire::PUBLIC;
+use sql_catalog::catalog::relation::Relation;
 use std::sync::Arc;
 
 impl KsqlPlanner<'_> {

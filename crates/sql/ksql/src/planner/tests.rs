@@ -2,9 +2,9 @@ mod changes;
 
 use super::{KsqlPlanner, row_from_json, with_clause_notices};
 use crate::{entities::entity, state::*};
+use ksql_plan::text::{Statement, parse};
 use serde_json::Value;
 use sql_catalog::engine::*;
-use sql_plan::text::{Statement, parse};
 
 const TOPICS: [&str; 2] = ["orders", "users"];
 
@@ -690,12 +690,12 @@ fn properties_of_a_with_clause_are_obeyed_or_refused() {
 
 #[test]
 fn keys_of_data_format_2_keep_their_bytes() {
-    use sql_topology::format::{Codec, Topic};
+    use ksql_topology::format::{Codec, Topic};
     let registry: std::sync::Arc<dyn schema::registry::Registry> =
         std::sync::Arc::new(schema::registry::Memory::default());
     let key = |server: &Server, name: &str| {
         let source = server.engine.ksql().catalogue().source(name).unwrap();
-        let field = |it: &sql_plan::text::Column| sql_plan::text::Field {
+        let field = |it: &ksql_plan::text::Column| ksql_plan::text::Field {
             name: it.name.clone(),
             kind: it.kind.clone(),
         };
@@ -747,7 +747,7 @@ fn keys_of_data_format_2_keep_their_bytes() {
         let plan =
             serde_json::to_string(&*old.engine.ksql().queries().next().unwrap().1.plan).unwrap();
         assert_eq!(
-            plan.matches(sql_plan::catalogue::EARLIER_ENCODING).count(),
+            plan.matches(ksql_plan::catalogue::EARLIER_ENCODING).count(),
             2,
             "{plan}"
         );

@@ -2,12 +2,12 @@
 use super::Result;
 use crate::state::Write;
 use config::policy::Notice;
-use sql_catalog::engine::{NewTopic, TopicInfo, Topics};
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Catalogue, Format, SourceProperties},
     plan::Plan,
     text::{Alteration, Error, Expression, Property, SourceKind, Statement},
 };
+use sql_catalog::engine::{NewTopic, TopicInfo, Topics};
 use std::collections::BTreeMap;
 
 /// The topic that must be made, if there is one.

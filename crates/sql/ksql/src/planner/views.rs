@@ -1,11 +1,11 @@
 //! CREATE VIEW, DROP VIEW and SHOW VIEWS. Their commands have no plan: each server reads the statement.
 use super::{KsqlPlanner, Result};
 use crate::state::{KsqlEngine, Outcome, Response, Write};
-use sql_catalog::engine::{CommandId, Session};
-use sql_plan::{
+use ksql_plan::{
     plan::Planner,
     text::{Error, ViewStatement, quoted},
 };
+use sql_catalog::engine::{CommandId, Session};
 
 impl KsqlPlanner<'_> {
     pub(super) fn prepare_view(

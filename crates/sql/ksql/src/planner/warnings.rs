@@ -1,8 +1,8 @@
 //! Warns of statements that are valid, and probably do not do what their author wants.
 use super::KsqlPlanner;
 use crate::state::{KsqlEngine, Write, flows::copies};
+use ksql_plan::{plan::Step, text::quoted_if_needed};
 use sql_catalog::engine::START_OFFSETS;
-use sql_plan::{plan::Step, text::quoted_if_needed};
 
 impl KsqlPlanner<'_> {
     /// Returns the warnings about a command that is not applied yet.

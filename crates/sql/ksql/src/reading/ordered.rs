@@ -9,11 +9,11 @@ use client::{
     admin::OffsetSpec,
     consumer::{ConsumedRecord, End, OnOutOfRange, Start},
 };
+use ksql_topology::topology::SourceReader;
 use sql_runtime::cluster::{
     interface::{Cluster, ClusterError, READ_AHEAD, Read, Reader, StartAt, TopicRecord},
     kafka::{offsets, partitions_of, reader_with, received},
 };
-use sql_topology::topology::SourceReader;
 use std::{
     cmp::Reverse,
     collections::{BTreeSet, BinaryHeap, HashMap, VecDeque},

@@ -1,14 +1,14 @@
 //! Shows the records of a topic whose formats nobody has declared.
 use crate::request::reply::Item;
 use bytes::Bytes;
+use ksql_plan::{eval::print_timestamp, text::Print};
+use ksql_topology::format::json::Json;
 use schema::{
     Codec, Error, Mapping, Options, SchemaId,
     json_schema::{Decimals, to_json},
     registry::{Format, Registry},
 };
-use sql_plan::{eval::print_timestamp, text::Print};
 use sql_runtime::cluster::interface::{Read, Reader, TopicRecord};
-use sql_topology::format::json::Json;
 use std::{fmt::Write, sync::Arc};
 use tokio::sync::mpsc;
 

@@ -8,6 +8,7 @@ use crate::{
     state::Scope,
     tables::reader::TableRead,
 };
+use ksql_topology::topology::{Host, Projection, ResultRow};
 use parking_lot::Mutex;
 use sql_runtime::{
     cluster::interface::{Read, Reader, TopicRecord},
@@ -16,7 +17,6 @@ use sql_runtime::{
         storage::Temporary,
     },
 };
-use sql_topology::topology::{Host, Projection, ResultRow};
 use std::{
     sync::{
         Arc,

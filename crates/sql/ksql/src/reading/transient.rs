@@ -15,8 +15,8 @@ use crate::{
     tables::reader::TableReader,
 };
 use futures_util::FutureExt as _;
+use ksql_plan::text::{self, Print, Statement};
 use sql_catalog::engine::Session;
-use sql_plan::text::{self, Print, Statement};
 use sql_runtime::{
     cluster::interface::{BoxFuture, StartAt},
     context::{

@@ -6,8 +6,8 @@ use crate::{
     watermarks::{before_windows, sorts_by_time},
 };
 use client::Admin;
+use ksql_plan::plan::{JoinType, Step};
 use sql_catalog::engine::{WATERMARK_MODE, find_setting};
-use sql_plan::plan::{JoinType, Step};
 use sql_runtime::{context::environment::Environment, runtime::applications::ApplicationHost};
 use std::{collections::BTreeMap, sync::Arc};
 use streams::{Watermark, WatermarkTracker};

@@ -7,7 +7,7 @@ use crate::{
     },
 };
 use client::admin::OffsetSpec;
-use sql_plan::text::Error;
+use ksql_plan::text::Error;
 use sql_runtime::{
     cluster::{
         interface::ClusterError,

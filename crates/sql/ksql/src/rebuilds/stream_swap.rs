@@ -8,7 +8,7 @@ use crate::{
         rebuild::{Offsets, Phase, Rebuild, StoredCut},
     },
 };
-use sql_plan::plan::QueryPlan;
+use ksql_plan::plan::QueryPlan;
 use streams::{Cut, CutTime, GroupProgress, InputProgress};
 use tokio::time::sleep;
 

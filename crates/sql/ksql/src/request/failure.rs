@@ -1,7 +1,7 @@
 //! The failure of a request with several statements.
 use super::reply::StatementResponse;
 use crate::state::StatementError;
-use sql_plan::text::Error;
+use ksql_plan::text::Error;
 use sql_runtime::{
     cluster::interface::ClusterError,
     request::failure::{Failure, FailureKind},

@@ -1,10 +1,10 @@
 //! What a port gets back for a request: rows or responses.
 use crate::state::Response;
 use config::policy::Notice;
+use ksql_plan::catalogue::Schema;
+use ksql_topology::topology::ResultRow;
 use query::{Column, Direction, Error, Type};
-use sql_plan::catalogue::Schema;
 use sql_runtime::request::reply::{Warnings, catch_panic, with_hint};
-use sql_topology::topology::ResultRow;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::mpsc;
 

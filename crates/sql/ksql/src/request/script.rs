@@ -1,11 +1,11 @@
 //! Pure: what the text of a script shows before it runs.
 use super::statement::parse_ksql;
+use ksql_plan::text::{self, Statement};
 use postgres_wire::parse_definition;
 use query::{
     definition::{self, Change},
     tokenize,
 };
-use sql_plan::text::{self, Statement};
 use std::collections::BTreeMap;
 
 /// Whether a script has a statement that only a server with a stored catalog can run.

@@ -1,11 +1,10 @@
 //! Cuts a request into statements, parses them, and says what kind each one is.
 use super::failure::ExecutionError;
-use crate::state::{KsqlEngine, StatementError, check_readable, join_qualified_names};
+use crate::state::{KsqlEngine, StatementError};
 use ksql_plan::text::{self, Error, ParsedStatement, Statement, ViewStatement};
 use parking_lot::Mutex;
 use postgres_wire::is_query;
 use sql_catalog::engine::{Engine, Session};
-use sql_plan::text::{self, Error, ParsedStatement, Statement, ViewStatement};
 use std::sync::Arc;
 
 /// Decides who runs a statement, and whether it can have a lasting effect.

@@ -1,11 +1,11 @@
 //! Checks the rights of a request's caller. `required` says which ones are needed.
 use super::required;
 use crate::state::{KsqlEngine, Outcome, Response};
-use sql_catalog::engine::Engine;
-use sql_plan::{
+use ksql_plan::{
     catalogue::Source,
     text::{SourceNames, Statement},
 };
+use sql_catalog::engine::Engine;
 use sql_runtime::{request::failure::Failure, rights::access::Access};
 use std::sync::Arc;
 use web::Operation;

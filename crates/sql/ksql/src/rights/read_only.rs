@@ -1,7 +1,7 @@
 //! Keeps the statements of this dialect from writing the topics of SQL itself.
 use crate::state::{KsqlEngine, Outcome, flows::sink_topic};
+use ksql_plan::text::Error;
 use sql_catalog::engine::Engine;
-use sql_plan::text::Error;
 use sql_runtime::rights::read_only::{check_not_stored, check_topic};
 
 /// Checks every topic that a statement writes, creates or deletes.

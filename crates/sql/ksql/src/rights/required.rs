@@ -7,8 +7,7 @@ use crate::state::{
     ExternalRequest, KsqlEngine, Outcome, QueryDescription, QuerySummary, Response, Selection,
     SourceDescription, Write, flows::sink_topic,
 };
-use sql_catalog::engine::{DEAD_LETTER_TOPIC, Engine, Ownership, find_setting, to_text};
-use sql_plan::{
+use ksql_plan::{
     catalogue::{DeclaredTiming, SourceProperties},
     plan::{DdlCommand, Step},
     text::{
@@ -16,6 +15,7 @@ use sql_plan::{
         ViewStatement, quoted,
     },
 };
+use sql_catalog::engine::{DEAD_LETTER_TOPIC, Engine, Ownership, find_setting, to_text};
 use sql_runtime::rights::{credentials::are_checked_by_connect, roles::Roles};
 use web::{
     Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read},

@@ -2,8 +2,8 @@
 //!
 //! The server reads them with its own login. As in the registry, the caller needs Describe on the
 //! topic of one of a schema's subjects.
+use ksql_plan::{catalogue::SourceProperties, text::Statement};
 use schema::registry::subject::{topic_before_record, topic_of};
-use sql_plan::{catalogue::SourceProperties, text::Statement};
 use sql_runtime::rights::access::Access;
 use sql_runtime::{context::environment::Environment, request::failure::Failure};
 use web::Operation::{Alter, Describe};

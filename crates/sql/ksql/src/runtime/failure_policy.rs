@@ -2,8 +2,8 @@
 //! queue, or skip.
 use super::processing_log::Problem;
 use crate::state::flows::sink_topic;
+use ksql_plan::plan::Step;
 use sql_catalog::engine::{DEAD_LETTER_TOPIC, find_setting};
-use sql_plan::plan::Step;
 use sql_runtime::rights::owner::ProtectedQueue;
 use std::{collections::BTreeMap, sync::Arc};
 use streams::Decision;

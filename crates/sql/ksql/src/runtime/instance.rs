@@ -1,5 +1,5 @@
 //! A persistent query that has started on this server.
-use sql_topology::topology::StoredTable;
+use ksql_topology::topology::StoredTable;
 use std::sync::Arc;
 use streams::{Handle, Subtopology};
 

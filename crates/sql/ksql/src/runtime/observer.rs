@@ -7,15 +7,15 @@ use super::{
     failure_policy::FailurePolicy,
     processing_log::{Entry, Problem, ProcessingLog},
 };
-use parking_lot::Mutex;
-use sql_plan::{
+use ksql_plan::{
     eval::{LogEntry, OVER_BUDGET},
     text::without_literals,
 };
-use sql_runtime::runtime::outage::RegistryWait;
-use sql_topology::topology::{
+use ksql_topology::topology::{
     Host, MisplacedKey, RecordError, RowCounts, Tally, Target, TopicTallies, is_reading_state,
 };
+use parking_lot::Mutex;
+use sql_runtime::runtime::outage::RegistryWait;
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
@@ -385,7 +385,7 @@ fn problem(failed: &FailedRecord<'_>, sources: &[String]) -> Option<Problem> {
         || failed
             .error
             .downcast_ref()
-            .is_some_and(sql_plan::eval::RowError::is_fatal)
+            .is_some_and(ksql_plan::eval::RowError::is_fatal)
     {
         return None;
     }

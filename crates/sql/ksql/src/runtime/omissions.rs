@@ -1,14 +1,14 @@
 //! Tells the client of a query what its result leaves out. A client reads no processing log.
 use super::observer::Observer;
+use ksql_plan::eval::LogEntry;
+use ksql_topology::{
+    format::CUT_FRACTION,
+    topology::{AggregateOptions, Host},
+};
 use parking_lot::Mutex;
-use sql_plan::eval::LogEntry;
 use sql_runtime::{
     request::{dialect::words_of, reply::Warnings},
     runtime::omissions::Omission,
-};
-use sql_topology::{
-    format::CUT_FRACTION,
-    topology::{AggregateOptions, Host},
 };
 use std::{
     collections::BTreeMap,

@@ -6,10 +6,10 @@
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use ksql_topology::topology::Target;
 use serde_json::{Value, json};
 use sql_catalog::engine::{Insertion, NewTopic, find_setting};
 use sql_runtime::cluster::interface::{Cluster, ClusterError};
-use sql_topology::topology::Target;
 use std::{
     collections::BTreeMap,
     sync::{

@@ -2,17 +2,17 @@
 //! BY and LIMIT.
 use super::observer::Observer;
 use crate::request::reply::Item;
-use sql_catalog::catalog::errors::explain;
-use sql_plan::{
+use ksql_plan::{
     eval::{OVER_BUDGET, memory_of},
     plan::Sorting,
 };
+use ksql_topology::topology::ResultRow;
+use sql_catalog::catalog::errors::explain;
 use sql_runtime::{
     cluster::interface::ClusterError,
     request::reply::LARGE_ROW_BYTES,
     runtime::row_memory::{Reservation, RowMemory},
 };
-use sql_topology::topology::ResultRow;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::mpsc;
 

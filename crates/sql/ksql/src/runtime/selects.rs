@@ -2,8 +2,8 @@
 use super::results::memory_of_row;
 use crate::request::reply::{Item, PULL_QUERY, Rows, send_items};
 use futures_util::FutureExt as _;
+use ksql_plan::catalogue::Schema;
 use parking_lot::Mutex;
-use sql_plan::catalogue::Schema;
 use sql_runtime::{
     cluster::interface::BoxFuture,
     context::environment::Environment,

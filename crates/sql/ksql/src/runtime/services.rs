@@ -1,8 +1,8 @@
 //! What the persistent queries, push queries and pull queries of a server share.
 use super::{observer::Observer, processing_log::ProcessingLog};
+use ksql_topology::topology::Host;
 use sql_catalog::engine::{Engine, find_setting};
 use sql_runtime::{context::environment::Environment, runtime::services};
-use sql_topology::topology::Host;
 use std::{ops::Deref, sync::Arc};
 
 /// It dereferences to the services that both dialects have.
@@ -21,7 +21,7 @@ impl Services {
             "mainstem.sql.expression.memory.bytes",
         );
         if let Some(bytes) = budget.and_then(|it| it.parse().ok()) {
-            sql_plan::eval::set_budget_bytes(bytes);
+            ksql_plan::eval::set_budget_bytes(bytes);
         }
 
         let common = services::Services::start(environment, engine).await;

@@ -1,7 +1,7 @@
 //! Applies `ALTER QUERY`, unless it begins a rebuild.
 use super::{Command, KsqlState, Result, apply::CommandResult};
+use ksql_plan::text::{Alteration, Error, QueryAlteration, QuerySelection};
 use sql_catalog::engine::{Catalog, settings};
-use sql_plan::text::{Alteration, Error, QueryAlteration, QuerySelection};
 
 /// The setting of Streams that ends the report of lost input, and its entry in a command.
 pub const ACCEPTED_UNTIL: &str = "mainstem.accept.lost.input.until.ms";

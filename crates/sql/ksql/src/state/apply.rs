@@ -1,13 +1,13 @@
 //! Applies the commands of this dialect.
 use super::{Action, Command, FailedCommand, KsqlState, PersistentQuery, QueryState, Result};
-use serde_json::Value;
-use sql_catalog::engine::{
-    Catalog, Progress, Status, TERMINATE_CLUSTER, ownership::OWNER, stored_settings,
-};
-use sql_plan::{
+use ksql_plan::{
     catalogue::QueryUsage,
     plan::{DdlCommand, Plan, QueryPlan, Step},
     text::{self, Error, QuerySelection, SourceKind, Statement, quoted},
+};
+use serde_json::Value;
+use sql_catalog::engine::{
+    Catalog, Progress, Status, TERMINATE_CLUSTER, ownership::OWNER, stored_settings,
 };
 use std::sync::Arc;
 

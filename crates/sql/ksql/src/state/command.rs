@@ -1,13 +1,13 @@
 //! The commands of ksqlDB's dialect, which can have a plan.
 mod stored_plan;
 
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
-use sql_catalog::engine::{self, CommandId, NewTopic, stored_settings::REVIEWED};
-use sql_plan::{
+use ksql_plan::{
     catalogue::Catalogue,
     plan::{CreateSourceCommand, DdlCommand, Plan, QueryPlan},
 };
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use sql_catalog::engine::{self, CommandId, NewTopic, stored_settings::REVIEWED};
 use std::ops::{Deref, DerefMut};
 
 /// The value of a record in the command topic. It dereferences to what all commands have.

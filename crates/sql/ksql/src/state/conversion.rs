@@ -1,9 +1,9 @@
 //! Converts the constants of statements to the types of columns.
-use schema::data::Value;
-use sql_plan::{
+use ksql_plan::{
     eval::{RowError, cast},
     text::SqlType,
 };
+use schema::data::Value;
 use std::cmp::Ordering;
 
 /// Converts a value where nothing can be lost. `None` if the types do not fit.

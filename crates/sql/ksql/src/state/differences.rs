@@ -1,5 +1,5 @@
 //! The constructs in which the two dialects differ.
-use sql_plan::functions::Functions;
+use ksql_plan::functions::Functions;
 use sql_runtime::request::dialect::words_of;
 
 /// Functions that both dialects have, with other results for some arguments.

@@ -1,5 +1,5 @@
 //! Why the engine rejects a statement. Test files of users compare these messages, so their words must stay.
-use sql_plan::{catalogue::Format, text::Error};
+use ksql_plan::{catalogue::Format, text::Error};
 
 /// Why the engine rejects a statement.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

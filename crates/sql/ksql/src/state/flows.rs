@@ -1,5 +1,5 @@
 //! The topics that a plan reads and writes.
-use sql_plan::plan::Step;
+use ksql_plan::plan::Step;
 
 /// Returns the topic that a persistent query writes.
 pub fn sink_topic(plan: &Step) -> Option<&str> {

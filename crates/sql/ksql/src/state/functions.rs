@@ -2,13 +2,13 @@
 //!
 //! Their commands have no plan. Their statement has all types written out, and the hash of its module.
 use super::{Command, KsqlEngine, KsqlState, Outcome, Response, Result, Write};
-use sql_catalog::engine::{
-    Catalog, CommandId, Engine, Session, guest::GuestNames, ownership::OWNER,
-};
-use sql_plan::{
+use ksql_plan::{
     functions::{Function, Functions},
     plan::Planner,
     text::{Definition, Error, FunctionStatement},
+};
+use sql_catalog::engine::{
+    Catalog, CommandId, Engine, Session, guest::GuestNames, ownership::OWNER,
 };
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub(super) struct UserFunctions {
 
 impl Default for UserFunctions {
     fn default() -> Self {
-        sql_plan::postgres::install();
+        ksql_plan::postgres::install();
         wasm::install();
         Self {
             table: Arc::new(Functions::over_built_in()),

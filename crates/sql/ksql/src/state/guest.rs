@@ -1,5 +1,9 @@
 //! Tells the catalog what it may know of this dialect.
 use super::{FailedCommand, KsqlState, QueryState, differences, flows::sink_topic};
+use ksql_plan::{
+    catalogue::Source,
+    text::{Error, SourceKind},
+};
 use query::guest::GuestFunctions;
 use sql_catalog::{
     catalog::{objects::Objects, relation::Relation},
@@ -7,10 +11,6 @@ use sql_catalog::{
         Catalog, DEAD_LETTER_TOPIC, Status, find_setting,
         guest::{Guest, GuestNames, GuestQueries, GuestQuery, GuestSource},
     },
-};
-use sql_plan::{
-    catalogue::Source,
-    text::{Error, SourceKind},
 };
 use sql_values::shared::rejection::Rejection;
 use std::sync::Arc;

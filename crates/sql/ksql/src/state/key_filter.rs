@@ -4,14 +4,14 @@
 use super::conversion::fitted;
 use base::ColdSort;
 use bytes::Bytes;
-use schema::data::Value;
-use sql_plan::{
+use ksql_plan::{
     catalogue::Source,
     eval::{Scope, Scratch, compile},
     functions::Functions,
     text::{Column, Comparison, Expression, SqlType},
 };
-use sql_topology::topology::is_volatile;
+use ksql_topology::topology::is_volatile;
+use schema::data::Value;
 
 /// With more combinations of values than this, only one side of an AND limits the keys.
 const MAX_COMBINATIONS: usize = 100_000;
@@ -393,8 +393,8 @@ pub fn is_column(expression: &Expression, wanted: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sql_plan::text::{Field, parse_columns, parse_expression};
-    use sql_topology::format::Codec;
+    use ksql_plan::text::{Field, parse_columns, parse_expression};
+    use ksql_topology::format::Codec;
 
     /// Checks the spans as `from..to`, with the bytes escaped.
     #[track_caller]

@@ -3,12 +3,12 @@ use super::{
     Action, Command, KsqlState, Result, StatementError, Write,
     rebuild::{self, Phase, Rebuild},
 };
-use schema::registry::Registry;
-use sql_catalog::engine::{Catalog, Engine, Session, settings::override_with};
-use sql_plan::{
+use ksql_plan::{
     plan::{Plan, Settings},
     text::{self, QuerySelection},
 };
+use schema::registry::Registry;
+use sql_catalog::engine::{Catalog, Engine, Session, settings::override_with};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Returns an engine without commands, whose guest is this dialect. The caller has reviewed the

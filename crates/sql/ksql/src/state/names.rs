@@ -1,12 +1,12 @@
 //! The names that both dialects share, and when a statement of this one must leave them alone.
 use super::{Command, KsqlEngine, KsqlState, Result};
+use ksql_plan::{
+    plan::DdlCommand,
+    text::{self, Error, NameRole, Statement, ViewStatement},
+};
 use sql_catalog::{
     catalog::relation::{Relation, Target},
     engine::{Catalog, Engine},
-};
-use sql_plan::{
-    plan::DdlCommand,
-    text::{self, Error, NameRole, Statement, ViewStatement},
 };
 
 #[derive(Clone, Copy, PartialEq)]

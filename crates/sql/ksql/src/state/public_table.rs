@@ -1,12 +1,12 @@
 //! Shows the topic of each materialized view as a table of this dialect.
 use super::{KsqlState, Result};
-use sql_catalog::catalog::{definition::Definition, objects::Objects, relation::Relation};
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Schema, Source, is_system_column},
     plan::DdlCommand,
     text::{ColumnRole, SourceKind, ViewStatement},
 };
-use sql_topology::public::{PublicLayout, table_formats};
+use ksql_topology::public::{PublicLayout, table_formats};
+use sql_catalog::catalog::{definition::Definition, objects::Objects, relation::Relation};
 use std::sync::Arc;
 
 impl KsqlState {

@@ -15,16 +15,16 @@ use super::{
     Action, Command, KsqlEngine, KsqlState, QueryState, QueryStatus, RebuildStatus, Result, Write,
     apply::CommandResult, command::REBUILD,
 };
+use ksql_plan::{
+    catalogue::QueryUsage,
+    plan::{Plan, QueryPlan},
+    text::{Error, quoted, quoted_if_needed},
+};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sql_catalog::engine::{
     CommandId, Engine, RESULT_RETENTION, START_OFFSETS, Session, ownership::CREATED_SINK,
     stored_settings,
-};
-use sql_plan::{
-    catalogue::QueryUsage,
-    plan::{Plan, QueryPlan},
-    text::{Error, quoted, quoted_if_needed},
 };
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,12 +1,12 @@
 //! The typed results of statements. A protocol, such as the REST API, renders them.
 use super::{ExternalRequest, QueryState, Write};
-use serde_json::{Map, Value};
-use sql_catalog::engine::{CommandId, Insertion, Status, TopicInfo, Topics};
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Schema, Source, WindowInfo},
     functions::Function,
     text::{SourceKind, SqlType},
 };
+use serde_json::{Map, Value};
+use sql_catalog::engine::{CommandId, Insertion, Status, TopicInfo, Topics};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// What the engine decides for a statement.
@@ -84,7 +84,7 @@ pub enum Response {
     /// DESCRIBE FUNCTION.
     Function(&'static Function),
     /// SHOW FUNCTIONS, once users have created some.
-    FunctionTable(Arc<sql_plan::functions::Functions>),
+    FunctionTable(Arc<ksql_plan::functions::Functions>),
     /// DESCRIBE FUNCTION for the function of a user.
     UserFunction(Function),
     /// SHOW TYPES.

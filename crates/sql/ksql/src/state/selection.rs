@@ -1,5 +1,5 @@
 //! A planned push query or pull query.
-use sql_plan::{catalogue::Schema, plan::TransientPlan, text::Error};
+use ksql_plan::{catalogue::Schema, plan::TransientPlan, text::Error};
 
 /// The plan of a push query or pull query, and how to run it.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,11 +1,11 @@
 //! What streams, tables and queries tell each other about time.
 use super::{Action, Command, KsqlState, Result};
-use sql_catalog::engine::{CURRENT_TABLES, KEEPS_HISTORIES, settings};
-use sql_plan::{
+use ksql_plan::{
     catalogue::DeclaredTiming,
     plan::{OperatorKind, Plan, Planner, QueryPlan, Settings, Step},
     text::{self, Expression, Query, Statement},
 };
+use sql_catalog::engine::{CURRENT_TABLES, KEEPS_HISTORIES, settings};
 use std::collections::BTreeMap;
 
 /// An event-time column is followed back through at most so many queries, which may form a cycle.

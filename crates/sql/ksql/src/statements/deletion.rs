@@ -8,11 +8,11 @@ use crate::{
 };
 use bytes::Bytes;
 use client::{Producer, partition_for_key, producer};
-use sql_catalog::engine::Insertion;
-use sql_plan::{
+use ksql_plan::{
     catalogue::Format,
     text::{InsertedRows, Statement, quoted},
 };
+use sql_catalog::engine::Insertion;
 use sql_runtime::{
     cluster::{interface::ClusterError, kafka::partitions_of},
     context::{environment::Environment, shared_engine::SharedEngine},

@@ -6,11 +6,11 @@ use crate::{
     rights::{read_only::check_writable, required, schemas::schema_ids},
     state::{KsqlEngine, Outcome, StatementError, Write},
 };
-use sql_catalog::engine::{Engine, Session, TopicInfo, Topics, is_exactly_once};
-use sql_plan::{
+use ksql_plan::{
     plan::Sorting,
     text::{ParsedStatement, Statement},
 };
+use sql_catalog::engine::{Engine, Session, TopicInfo, Topics, is_exactly_once};
 use std::collections::BTreeSet;
 
 /// A copy of the engine, which statements change as they would change the server.

@@ -17,8 +17,8 @@ use crate::{
     rights::checks::{hide_items, require_outcome},
     state::{Outcome, Response},
 };
+use ksql_plan::text::{self, ParsedStatement};
 use sql_catalog::engine::{Session, Topics};
-use sql_plan::text::{self, ParsedStatement};
 use sql_runtime::{
     cluster::interface::BoxFuture,
     commands::log::CommandLog,

@@ -4,8 +4,8 @@ use crate::{
     connectors,
     state::{ExternalRequest, Response},
 };
+use ksql_plan::text::Statement;
 use sql_catalog::engine::Topics;
-use sql_plan::text::Statement;
 use sql_runtime::{
     connect_worker,
     context::{environment::Environment, shared_engine::SharedEngine},
@@ -89,8 +89,8 @@ impl ExternalRequests {
 mod tests {
     use super::*;
     use crate::{entities::render, request::reply::StatementResponse};
+    use ksql_plan::text::parse;
     use serde_json::{Value, json};
-    use sql_plan::text::parse;
     use sql_runtime::connect_worker::Worker;
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},

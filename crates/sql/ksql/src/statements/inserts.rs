@@ -1,7 +1,7 @@
 //! Writes the rows that clients insert.
 use crate::{planner::row_from_json, state::KsqlEngine};
+use ksql_plan::text;
 use sql_catalog::engine::Insertion;
-use sql_plan::text;
 use sql_runtime::{
     context::{environment::Environment, shared_engine::SharedEngine},
     request::failure::Failure,

@@ -4,8 +4,8 @@ use crate::{
     request::statement::KsqlText,
     runtime::{processing_log::Creation, services::Services},
 };
+use ksql_plan::text::quoted;
 use sql_catalog::engine::Session;
-use sql_plan::text::quoted;
 use sql_runtime::{
     commands::log::CommandLog,
     context::{environment::Environment, shared_engine::SharedEngine},

@@ -4,9 +4,9 @@ use crate::{
     rights::required::schema_of_function,
     state::{KsqlEngine, Write},
 };
+use ksql_plan::text::Statement;
 use postgres_wire::PUBLIC;
 use sql_catalog::engine::CREATOR;
-use sql_plan::text::Statement;
 use sql_runtime::{
     cluster::topic_names::topic_named,
     context::environment::Environment,

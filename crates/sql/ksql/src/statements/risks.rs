@@ -1,6 +1,6 @@
 //! Warns of commands whose topics or settings can lose rows.
 use crate::state::Write;
-use sql_plan::plan::OperatorKind;
+use ksql_plan::plan::OperatorKind;
 use sql_runtime::{cluster::topic_settings::topic_settings, context::environment::Environment};
 
 /// Warns of topics whose compaction can remove versions that a temporal join needs.
@@ -82,8 +82,8 @@ mod tests {
         planner::KsqlPlanner,
         state::{KsqlEngine, Outcome, new_engine},
     };
+    use ksql_plan::text::parse;
     use sql_catalog::engine::{Session, TopicInfo};
-    use sql_plan::text::parse;
 
     #[test]
     fn a_retention_that_deletes_results_is_a_warning() {

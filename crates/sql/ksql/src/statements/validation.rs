@@ -11,8 +11,8 @@ use crate::{
     rights::{required, schemas::require_schema},
     state::{Outcome, StatementError},
 };
+use ksql_plan::text::{Error, ParsedStatement};
 use sql_catalog::engine::{Engine, Session, Topics};
-use sql_plan::text::{Error, ParsedStatement};
 use sql_runtime::{
     context::{environment::Environment, shared_engine::SharedEngine},
     request::failure::Failure,

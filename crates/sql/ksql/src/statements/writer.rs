@@ -18,8 +18,8 @@ use crate::{
     state::{KsqlEngine, Write, dialect_warning},
 };
 use config::policy::Notice;
+use ksql_plan::text::{Emit, Statement};
 use sql_catalog::engine::Session;
-use sql_plan::text::{Emit, Statement};
 use sql_runtime::{
     commands::log::CommandLog,
     context::{

@@ -20,12 +20,12 @@ use crate::{
 };
 use bytes::Bytes;
 use follower::{Follower, Snapshot};
+use ksql_plan::catalogue::{Catalogue, Source};
+use ksql_topology::topology::{Host, SourceReader, TableChange};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 use sql_catalog::catalog::errors::explain;
-use sql_plan::catalogue::{Catalogue, Source};
 use sql_runtime::{cluster::interface::Cluster, context::blocking::blocking};
-use sql_topology::topology::{Host, SourceReader, TableChange};
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt,

@@ -16,17 +16,17 @@ use crate::{
     state::{KeyFilter, KeySpan, KsqlEngine},
 };
 use bytes::Bytes;
+use ksql_plan::catalogue::Source;
+use ksql_topology::topology::StoredTable;
 use sql_catalog::{
     catalog::errors::explain,
     engine::{Engine, Session},
 };
-use sql_plan::catalogue::Source;
 use sql_runtime::{
     context::environment::Environment,
     request::failure::{Failure, FailureKind},
     rights::{access::Access, credentials::PeerCredentials},
 };
-use sql_topology::topology::StoredTable;
 use std::{
     collections::VecDeque,
     ops::Bound,

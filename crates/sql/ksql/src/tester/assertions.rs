@@ -8,16 +8,16 @@ use crate::{
     registry::with_columns,
     state::{ExternalRequest, KsqlEngine},
 };
-use schema::{data::Value, registry::Registry};
-use serde_json::Value as Json;
-use sql_catalog::engine::{Engine, Session};
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Catalogue, Source, WindowInfo, WindowKind},
     eval::{Scope, Scratch, compile, parse_timestamp},
     functions::Functions,
     plan::{DdlCommand, Planner, TypeText},
     text::{CreateSource, Error, Expression, InsertValues, ParsedStatement, Statement, quoted},
 };
+use schema::{data::Value, registry::Registry};
+use serde_json::Value as Json;
+use sql_catalog::engine::{Engine, Session};
 use std::sync::Arc;
 use streams::InputRecord;
 

@@ -4,12 +4,12 @@ use super::{
     records::{Part, headers, parts, record, shown, window_bytes},
 };
 use base::CollectOrdered;
-use schema::{data::Decimal, registry::Registry};
-use serde_json::Value;
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Format, Source},
     text::SqlType,
 };
+use schema::{data::Decimal, registry::Registry};
+use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc};
 use streams::InputRecord;
 

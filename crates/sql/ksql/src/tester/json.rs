@@ -1,10 +1,10 @@
 //! Test cases in files of JSON, as ksqlDB's test runner and its own tests have them.
 use super::{Bench, DEFAULT_TOPIC, Failure, judge_error, statements};
+use ksql_plan::text::{self, Error, Statement};
+use ksql_topology::format::parse_exactly;
 use schema::registry::{Definition, Format as Language, Memory, Reference, Registry};
 use serde_json::Value;
 use sql_catalog::engine::{TopicInfo, to_text};
-use sql_plan::text::{self, Error, Statement};
-use sql_topology::format::parse_exactly;
 
 type Result<T> = std::result::Result<T, String>;
 

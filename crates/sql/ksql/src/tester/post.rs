@@ -4,15 +4,15 @@ use super::{
     json::{definition, list},
 };
 use java::regex::AnchoredPattern;
+use ksql_plan::{
+    catalogue::{Feature, FormatInfo, Formats, Schema, Source, WindowInfo},
+    text,
+};
 use schema::{
     protobuf::{MessageSelector, Nulls, Protobuf},
     registry::{Definition, Format as Language, Registry},
 };
 use serde_json::{Value, json};
-use sql_plan::{
-    catalogue::{Feature, FormatInfo, Formats, Schema, Source, WindowInfo},
-    text,
-};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

@@ -1,8 +1,8 @@
 //! The persistent queries of a bench.
 use super::{Bench, NOW, Result};
 use crate::state::{Action, KsqlEngine, aggregate_options};
-use sql_plan::{functions::Functions, plan::QueryPlan, text::Error};
-use sql_topology::topology::{Host, Layout, laid_out};
+use ksql_plan::{functions::Functions, plan::QueryPlan, text::Error};
+use ksql_topology::topology::{Host, Layout, laid_out};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::{Decision, ErrorPolicy, InputRecord, OutputRecord, State, TaskOptions, TestDriver};
 
@@ -92,7 +92,7 @@ impl Bench {
                 let is_fatal = failed
                     .error
                     .downcast_ref()
-                    .is_some_and(sql_plan::eval::RowError::is_fatal);
+                    .is_some_and(ksql_plan::eval::RowError::is_fatal);
                 if is_fatal {
                     Decision::Fail
                 } else {

@@ -1,14 +1,14 @@
 //! Records as tests write them: with keys and values in JSON, whatever their format is.
 use super::json::list;
 use base64::{Engine, engine::general_purpose::STANDARD};
-use schema::registry::Registry;
-use serde_json::Value;
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Feature, Format, FormatInfo, Source, WindowInfo},
     eval::RowError,
     text::{Field, SqlType},
 };
-use sql_topology::format::{Codec, Topic, parse_exactly};
+use ksql_topology::format::{Codec, Topic, parse_exactly};
+use schema::registry::Registry;
+use serde_json::Value;
 use std::sync::Arc;
 use streams::{Headers, InputRecord};
 

@@ -6,7 +6,7 @@
 //! The columns `WINDOWSTART` and `WINDOWEND` of an assertion say which window a row is in.
 use super::{Bench, Failure, RowAssertion, judge_error, statements};
 use crate::request::script::needs_catalog;
-use sql_plan::text::{self, Error, InsertValues, ParsedStatement, Statement};
+use ksql_plan::text::{self, Error, InsertValues, ParsedStatement, Statement};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},

@@ -19,7 +19,7 @@ fn check(script: &str) {
 impl super::Bench {
     #[track_caller]
     fn must(&mut self, statements: &str) {
-        for parsed in sql_plan::text::parse(statements).unwrap() {
+        for parsed in ksql_plan::text::parse(statements).unwrap() {
             self.run(&parsed).unwrap();
         }
     }

@@ -188,7 +188,7 @@ pub(super) const FILES: Area = Area {
 pub(super) const FUNCTIONS: Area = Area {
     covers: &[
         "crates/plugins/connect_sql",
-        "crates/sql/sql_plan",
+        "crates/sql/ksql_plan",
         "crates/sql/wasm",
         "examples/functions",
     ],
@@ -216,12 +216,12 @@ pub(super) const KSQL: Area = Area {
         "crates/client",
         "crates/services/sql",
         "crates/sql/ksql",
+        "crates/sql/ksql_plan",
+        "crates/sql/ksql_topology",
         "crates/sql/sql_catalog",
-        "crates/sql/sql_plan",
         "crates/sql/sql_relations",
         "crates/sql/sql_runtime",
         "crates/sql/sql_statements",
-        "crates/sql/sql_topology",
         "crates/sql/sql_views",
         "crates/streams",
     ],

@@ -13,6 +13,7 @@ use crate::{
 };
 use base::CollectOrdered;
 use host::machine::UserFolder;
+use ksql_plan::text::{self, ParsedStatement, SourceNames, Statement};
 use rustyline::{
     Config, Editor, Helper,
     completion::Completer,
@@ -24,7 +25,6 @@ use rustyline::{
 };
 use serde_json::{Value, json, value::RawValue};
 use sql::server::{Endpoint, endpoint_of};
-use sql_plan::text::{self, ParsedStatement, SourceNames, Statement};
 use std::{
     collections::BTreeMap,
     fs,
@@ -547,7 +547,7 @@ impl Completer for EditorHelper {
         pos: usize,
         _: &rustyline::Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
-        let functions = sql_plan::functions::Functions::built_in();
+        let functions = ksql_plan::functions::Functions::built_in();
         let functions: Vec<String> = functions
             .iter()
             .map(|function| function.name.to_uppercase())

@@ -5,11 +5,11 @@
 //! exactly the name.
 use super::Subject;
 use crate::search::{Field, Side};
-use schema::data::{Decimal, Value};
-use sql_plan::{
+use ksql_plan::{
     json::Json,
     text::{Expression, SqlType},
 };
+use schema::data::{Decimal, Value};
 use std::cell::OnceCell;
 
 /// Longer numbers are compared as doubles.

@@ -1,7 +1,7 @@
 //! Pure: lets text that is a date or a timestamp compare by its instant, whatever its zone and
 //! precision are.
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
-use sql_plan::text::Expression;
+use ksql_plan::text::Expression;
 
 /// Returns the instant as text that sorts by time. A date is its midnight, and a time without a
 /// zone is UTC.

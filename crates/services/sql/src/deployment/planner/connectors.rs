@@ -6,6 +6,7 @@ use super::{
 };
 use crate::deployment::file::digest;
 use ksql::connectors::settings_of;
+use ksql_plan::text::{ParsedStatement, Property, quoted};
 use query::{
     Result,
     definition::{Change, CreateDatabaseSource, CreateSink, Existing, Kind, Name, SinkInput},
@@ -16,7 +17,6 @@ use sql_catalog::catalog::{
     connectors::{ManagedConnector, Role},
     deployments::Removal,
 };
-use sql_plan::text::{ParsedStatement, Property, quoted};
 use sql_relations::connectors::{
     clause::source_clause, sink_settings::sink_settings, source_settings::source_settings,
 };

@@ -16,15 +16,15 @@ use ksql::{
     },
     state::{KsqlEngine, Outcome, PersistentQuery, Response, Write, check_readable},
 };
+use ksql_plan::text::{
+    self, CreateAs, CreateSource, FunctionStatement, ParsedStatement, Property, Query,
+    RebuildClause, Statement, ViewStatement, quoted,
+};
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::deployments::Removal,
     engine::{Session, TopicInfo, stored_settings::HISTORY},
-};
-use sql_plan::text::{
-    self, CreateAs, CreateSource, FunctionStatement, ParsedStatement, Property, Query,
-    RebuildClause, Statement, ViewStatement, quoted,
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -189,7 +189,7 @@ impl Planner<'_> {
                 .filter(|it| (it.role == text::ColumnRole::Value) == is_value);
             Vec::from_iter(own.map(|it| (it.name.clone(), catalogue.resolved(&it.kind).ok())))
         };
-        let fits = |is_value: bool, format: sql_plan::catalogue::Format| {
+        let fits = |is_value: bool, format: ksql_plan::catalogue::Format| {
             let wanted = part(&create.columns, is_value);
             let is_inferred = wanted.is_empty() && format.infers_schema();
             is_inferred || wanted == part(&source.schema.0, is_value)

@@ -2,6 +2,7 @@
 use super::{Action, Planner, Verb, label_of, readers::undeclared_reader};
 use crate::{deployment::file::located, export::in_ksql::inserts};
 use ksql::state::KsqlEngine;
+use ksql_plan::text::quoted;
 use query::{
     Result, SqlState,
     definition::{Kind, Name},
@@ -13,7 +14,6 @@ use sql_catalog::{
     },
     engine::Engine,
 };
-use sql_plan::text::quoted;
 use std::sync::Arc;
 
 impl Planner<'_> {

@@ -1,10 +1,10 @@
 //! The responses of the engine as rows of text. Their columns follow from the statement alone.
 use ksql::{entities::render, request::reply::StatementResponse, state::Response};
-use query::{Column, Type, Value};
-use serde_json::Value as Json;
-use sql_plan::text::{
+use ksql_plan::text::{
     ColumnRole, Description, Expression, InsertedRows, Listing, Statement, ViewStatement,
 };
+use query::{Column, Type, Value};
+use serde_json::Value as Json;
 
 /// For a response that is no simple list: a row for each value in its JSON.
 const DETAILS: &str = "property value";

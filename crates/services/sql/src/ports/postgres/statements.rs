@@ -12,14 +12,14 @@ use ksql::{
     rights::required,
     state::{KsqlEngine, Response, Selection, StatementError},
 };
-use postgres_wire::{Description, Event, Rows, Subscription, codes};
-use query::{Column, Error, Result, SqlState, Type, Value};
-use sql_catalog::engine::Session;
-use sql_plan::{
+use ksql_plan::{
     catalogue::Schema,
     postgres::KsqlValue,
     text::{self, Query, Statement},
 };
+use postgres_wire::{Description, Event, Rows, Subscription, codes};
+use query::{Column, Error, Result, SqlState, Type, Value};
+use sql_catalog::engine::Session;
 use sql_runtime::{
     cluster::interface::BoxFuture,
     request::{

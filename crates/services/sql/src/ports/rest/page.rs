@@ -13,8 +13,8 @@ use crate::server::Server;
 use axum::{Json, body::Bytes, http::HeaderMap};
 use check::CheckResult;
 use ksql::{request::statement::KsqlText, rights::checks::visible_names};
+use ksql_plan::{functions::Functions, text};
 use serde_json::{Value, json};
-use sql_plan::{functions::Functions, text};
 use std::{collections::BTreeSet, sync::Arc};
 use web::{Need, Routes};
 

@@ -3,12 +3,12 @@ use super::messages::{Message, Messages};
 use axum::body::{Body, Bytes};
 use futures_util::{StreamExt as _, stream};
 use ksql::request::reply::{Item, LateFailure, Reply, Rows};
-use serde_json::json;
-use sql_plan::catalogue::Schema;
-use sql_topology::{
+use ksql_plan::catalogue::Schema;
+use ksql_topology::{
     format::json::{Dates, write, write_text},
     topology::ResultRow,
 };
+use serde_json::json;
 use tokio::sync::mpsc::error::TryRecvError;
 
 /// How an endpoint writes rows.

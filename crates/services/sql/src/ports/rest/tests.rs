@@ -1,7 +1,7 @@
 use super::*;
 use crate::server::Parts;
 use ksql::persistent::memory::MemoryCluster;
-use sql_topology::topology::Host;
+use ksql_topology::topology::Host;
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

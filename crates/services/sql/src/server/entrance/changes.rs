@@ -6,6 +6,7 @@ use ksql::{
     request::reply::{Item, Reply, Rows},
     runtime::{results::memory_of_row, selects::Selects},
 };
+use ksql_topology::topology::ResultRow;
 use postgres_wire::internal_error;
 use query::{Result, Zone};
 use sql_runtime::{
@@ -13,7 +14,6 @@ use sql_runtime::{
     rights::access::Access,
 };
 use sql_statements::subscriptions::start::Subscription;
-use sql_topology::topology::ResultRow;
 use tokio::{runtime::Handle, sync::mpsc};
 
 pub(super) fn as_push_query(

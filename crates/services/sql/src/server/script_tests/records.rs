@@ -2,9 +2,9 @@
 use super::TestRun;
 use client::Cluster;
 use ksql::{request::script::with_variables, state::KsqlEngine, tester::Judge};
+use ksql_plan::text::{self, ParsedStatement, Statement};
 use schema::registry::Memory;
 use sql_catalog::catalog::errors::system_error;
-use sql_plan::text::{self, ParsedStatement, Statement};
 use sql_runtime::{
     cluster::{brokers::extent, range::RangeReader},
     request::failure::Failure,

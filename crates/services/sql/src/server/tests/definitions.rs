@@ -4,9 +4,9 @@ use crate::{
     deployment::{Request, apply_file, plan_file},
     routing::{Route, Router},
 };
+use ksql_plan::text;
 use query::Result;
 use sql_catalog::{catalog::relation::Relation, engine::Session};
-use sql_plan::text;
 use sql_runtime::request::dialect::Dialect;
 use sql_statements::statements::{
     request::PostgresStatement, script::in_session, session::ViewSession,

@@ -448,7 +448,7 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
     let registry = Arc::new(Flaky::default());
     let mut engine = new_engine([].into()).with_registry(Some(registry.clone()));
     let text = "CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, value_format='AVRO');";
-    let parsed = sql_plan::text::parse(text).unwrap().remove(0);
+    let parsed = ksql_plan::text::parse(text).unwrap().remove(0);
     let prepare = |engine: &Engine| {
         KsqlPlanner::new(engine)
             .prepare(&parsed, &mut Session::default(), &Topics::new(), 0)

@@ -1,13 +1,13 @@
 //! Every definition that a command stores comes back byte for byte.
 use super::broker::{Node, quick_broker};
 use crate::routing::{Route, Router};
+use ksql_plan::text;
 use query::Result;
 use serde_json::{Deserializer, Value, json};
 use sql_catalog::{
     catalog::definition::{Definition, DefinitionKind},
     engine::Session,
 };
-use sql_plan::text;
 use sql_runtime::request::dialect::Dialect;
 use sql_statements::statements::{
     request::PostgresStatement, script::in_session, session::ViewSession,

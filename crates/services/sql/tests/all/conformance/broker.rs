@@ -10,9 +10,9 @@ use client::{
 };
 use java::regex::AnchoredPattern;
 use ksql::tester::{self, Bench};
+use ksql_plan::text::{self, Statement};
 use serde_json::Value;
 use sql_catalog::engine::Session;
-use sql_plan::text::{self, Statement};
 use std::{
     collections::BTreeMap,
     sync::atomic::{AtomicUsize, Ordering},

@@ -1,13 +1,13 @@
 //! Runs the cases for servers over HTTP, against a server with its cluster in memory.
 use super::cases::{Case, Outcome, cases, judge};
 use ksql::tester::{Bench, equal, record};
+use ksql_plan::text::{self, Expression, ParsedStatement, Statement};
+use ksql_topology::topology::Host;
 use mainstem_sql::{
     rest,
     server::{MemoryCluster, Parts, Server},
 };
 use serde_json::{Value, json};
-use sql_plan::text::{self, Expression, ParsedStatement, Statement};
-use sql_topology::topology::Host;
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},

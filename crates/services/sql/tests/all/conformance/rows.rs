@@ -1,7 +1,7 @@
 //! Runs the cases as `mainstem sql test` does: messages, rows, schemas and topics.
 use super::cases::{Case, Outcome, cases, judge};
 use ksql::tester;
-use sql_plan::{
+use ksql_plan::{
     catalogue::Schema,
     text::{self, SqlType},
 };

@@ -1,6 +1,6 @@
 //! Every valid statement is read, printed, and read again; invalid ones get ksqlDB's message.
 use super::cases::{Case, cases, report};
-use sql_plan::text;
+use ksql_plan::text;
 
 #[test]
 #[ignore = "needs the folder shared; run by cargo xtask shared-tests"]

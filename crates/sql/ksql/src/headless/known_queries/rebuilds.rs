@@ -13,12 +13,12 @@ use crate::{
         rebuilt_id,
     },
 };
-use serde::{Deserialize, Serialize};
-use sql_catalog::engine::{Engine, RESULT_RETENTION};
-use sql_plan::{
+use ksql_plan::{
     plan::{DdlCommand, Plan, QueryPlan, upgraded},
     text::{Error, SourceKind},
 };
+use serde::{Deserialize, Serialize};
+use sql_catalog::engine::{Engine, RESULT_RETENTION};
 use sql_runtime::{
     cluster::interface::ClusterError, context::environment::Environment, request::failure::Failure,
 };

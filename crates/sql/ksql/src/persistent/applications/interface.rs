@@ -1,7 +1,7 @@
 //! What the server needs of whatever runs its persistent queries.
 use super::Applications;
 use crate::runtime::{instance::Instance, observer::Observer};
-use sql_plan::plan::QueryPlan;
+use ksql_plan::plan::QueryPlan;
 use sql_runtime::cluster::interface::BoxFuture;
 use std::{collections::BTreeMap, fmt, sync::Arc};
 

@@ -2,9 +2,9 @@
 //! its time.
 use super::Settings;
 use crate::state::rebuild::Role;
+use ksql_plan::plan::Step;
+use ksql_topology::topology::{Destination, FailedRows, RowRules};
 use sql_catalog::engine::{CURRENT_TABLES, DEAD_LETTER_TOPIC, KEEPS_HISTORIES, find_setting};
-use sql_plan::plan::Step;
-use sql_topology::topology::{Destination, FailedRows, RowRules};
 use std::time::Duration;
 
 pub(super) const FOLLOW_SOURCES: &str = "mainstem.watermark.follow.sources";

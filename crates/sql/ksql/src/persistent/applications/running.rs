@@ -19,6 +19,7 @@ use crate::{
     watermarks::{only_repartitions, retimes_results},
 };
 use client::Admin;
+use ksql_plan::plan::QueryPlan;
 use parking_lot::Mutex;
 use sql_catalog::{
     catalog::errors::explain,
@@ -26,7 +27,6 @@ use sql_catalog::{
         AWAITS_ALL_SOURCES, KEEPS_HISTORIES, NewTopic, Ownership, WATERMARK_MODE, find_setting,
     },
 };
-use sql_plan::plan::QueryPlan;
 use sql_runtime::{
     cluster::{
         interface::{Cluster as _, ClusterError},

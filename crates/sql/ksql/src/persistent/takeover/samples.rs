@@ -6,8 +6,8 @@ use client::{
     Admin, Consumer, TopicPartition,
     consumer::{self, End, Start},
 };
+use ksql_topology::topology::{ForeignState, Layout, PartitionCheck, SchemaId, StateTopic};
 use sql_runtime::cluster::interface::ClusterError;
-use sql_topology::topology::{ForeignState, Layout, PartitionCheck, SchemaId, StateTopic};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use streams::serde::SerdeError;
 

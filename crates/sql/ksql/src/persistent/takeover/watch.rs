@@ -11,8 +11,8 @@ use client::{
     admin::{CommittedOffset, DescribeTopicsOptions, TopicRef},
     consumer::{End, Start},
 };
+use ksql_topology::topology::PartitionCheck;
 use sql_runtime::cluster::kafka::committed_reader;
-use sql_topology::topology::PartitionCheck;
 use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
 /// How often a server looks for a repartition topic that another one has created.

@@ -3,11 +3,11 @@ use crate::{
     planner::KsqlPlanner,
     state::{KsqlEngine, QueryState, Write, rebuild::Handover},
 };
-use sql_catalog::engine::Topics;
-use sql_plan::{
+use ksql_plan::{
     plan::{QueryPlan, Step},
     text::{Expression, Property, RebuildClause, quoted_if_needed},
 };
+use sql_catalog::engine::Topics;
 use std::collections::BTreeSet;
 
 const TOPIC: &str = "KAFKA_TOPIC";

@@ -1,6 +1,6 @@
 //! Finds the keys that the condition of DELETE names.
 use super::Result;
-use sql_plan::{
+use ksql_plan::{
     catalogue::Source,
     text::{Comparison, Error, Expression},
 };

@@ -4,8 +4,8 @@ use crate::{
     planner::KsqlPlanner,
     state::{KsqlEngine, Outcome, Write},
 };
+use ksql_plan::{plan::Step, text::parse};
 use sql_catalog::engine::Session;
-use sql_plan::{plan::Step, text::parse};
 
 #[track_caller]
 fn planned(server: &Server, text: &str) -> Write {

@@ -22,15 +22,18 @@ use crate::{
     state::{KeyFilter, KsqlEngine, Refusal, Scope, Selection, aggregate_options},
     watermarks::sorts_by_time,
 };
-use sql_catalog::{
-    catalog::errors::explain,
-    engine::{Engine, Session, find_setting, starts_at_latest},
-};
-use sql_plan::{
+use ksql_plan::{
     catalogue::{Format, Schema, Source},
     functions::Functions,
     plan::{Sorting, Step},
     text::{Error, Query, SourceKind},
+};
+use ksql_topology::topology::{
+    Host, Layout, Projection, ResultRow, START_TOPIC, SourceReader, keyed_transient,
+};
+use sql_catalog::{
+    catalog::errors::explain,
+    engine::{Engine, Session, find_setting, starts_at_latest},
 };
 use sql_runtime::{
     cluster::interface::{BoxFuture, StartAt},
@@ -44,9 +47,6 @@ use sql_runtime::{
         outage::RegistryWait,
         row_memory::RowMemory,
     },
-};
-use sql_topology::topology::{
-    Host, Layout, Projection, ResultRow, START_TOPIC, SourceReader, keyed_transient,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::{InputRecord, TaskOptions, TopicPartition, Topology};

@@ -1,10 +1,10 @@
 //! Reads the plans of all versions of ksqlDB since 5.5.
 //!
-//! A command topic keeps each plan as it was written. Forms that the types of [`plan`](sql_plan::plan) do not have are rewritten
+//! A command topic keeps each plan as it was written. Forms that the types of [`plan`](ksql_plan::plan) do not have are rewritten
 //! into those that mean the same.
+use ksql_plan::{catalogue::Schema, plan::Plan, text::quoted};
 use serde::{Deserialize, Deserializer, de};
 use serde_json::{Map, Value, json};
-use sql_plan::{catalogue::Schema, plan::Plan, text::quoted};
 
 type Object = Map<String, Value>;
 

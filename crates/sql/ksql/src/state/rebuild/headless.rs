@@ -1,11 +1,11 @@
 //! Rebuilds on a headless server, whose file has only the new text of a query.
 use super::{Phase, Request, TRANSITION, Transition};
 use crate::state::{Command, KsqlState, Result};
-use sql_catalog::engine::{Engine, settings, stored_settings};
-use sql_plan::{
+use ksql_plan::{
     plan::{Plan, QueryPlan},
     text::Error,
 };
+use sql_catalog::engine::{Engine, settings, stored_settings};
 use std::sync::Arc;
 
 impl Command {

@@ -12,9 +12,10 @@ use client::{
     consumer::{End, Start},
     partition_for_key,
 };
+use ksql_plan::catalogue::Source;
+use ksql_topology::topology::{RecordError, SourceReader, TableChange};
 use serde::{Deserialize, Serialize};
 use sql_catalog::catalog::errors::explain;
-use sql_plan::catalogue::Source;
 use sql_runtime::{
     cluster::{
         interface::{Cluster, ClusterError, Replay, TopicRecord},
@@ -25,7 +26,6 @@ use sql_runtime::{
     context::blocking::blocking,
     runtime::{outage::RegistryWait, storage::Storage},
 };
-use sql_topology::topology::{RecordError, SourceReader, TableChange};
 use std::{
     collections::BTreeMap,
     iter::zip,

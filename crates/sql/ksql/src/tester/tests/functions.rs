@@ -1,7 +1,7 @@
 //! Standard syntax, and the functions and aggregates of users.
 use crate::{state::KsqlEngine, tester::Bench};
+use ksql_plan::text;
 use serde_json::json;
-use sql_plan::text;
 
 const SETUP: &str = "
     CREATE STREAM a (k INT KEY, x INT, s STRING) WITH (kafka_topic='a', value_format='JSON');

@@ -1,6 +1,6 @@
 //! Damaged statements and records give errors, and never a panic.
 use crate::tester::Bench;
-use sql_plan::text;
+use ksql_plan::text;
 use std::collections::BTreeMap;
 use streams::InputRecord;
 

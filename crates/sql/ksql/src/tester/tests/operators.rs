@@ -4,7 +4,7 @@ use crate::{
     state::{Outcome, Response},
     tester::Bench,
 };
-use sql_plan::text::parse;
+use ksql_plan::text::parse;
 use std::collections::BTreeMap;
 use streams::InputRecord;
 

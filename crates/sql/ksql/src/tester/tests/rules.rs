@@ -1,8 +1,8 @@
 //! ksqlDB's rules for sources, formats and functions.
 use crate::tester::{Bench, script_tests};
+use ksql_plan::text;
 use schema::registry::{Definition, Format};
 use serde_json::json;
-use sql_plan::text;
 use std::collections::BTreeMap;
 use streams::InputRecord;
 

@@ -8,10 +8,10 @@ use ksql::{
     state::{KsqlEngine, join_qualified_names},
     statements::dry_run::DryRun,
 };
+use ksql_plan::text::{self, Emit, Error, ParsedStatement, Position, Statement};
 use query::definition::{self, Change};
 use serde::Serialize;
 use sql_catalog::engine::{Engine, Session};
-use sql_plan::text::{self, Emit, Error, ParsedStatement, Position, Statement};
 use sql_runtime::request::dialect::Dialect;
 use sql_statements::statements::request::{PostgresStatement, ViewRequest};
 use std::{collections::BTreeMap, sync::Arc};

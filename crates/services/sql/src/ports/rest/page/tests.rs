@@ -2,8 +2,8 @@ use super::*;
 use crate::server::Parts;
 use axum::http::{HeaderName, StatusCode, header};
 use ksql::persistent::memory::MemoryCluster;
+use ksql_topology::topology::Host;
 use sql_catalog::engine::Session;
-use sql_topology::topology::Host;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// A server that has a stream `ORDERS`.

@@ -11,8 +11,8 @@ use crate::{
     text::{Error, Field, SqlType},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
+use ksql_plan::envelope::{Envelope, column_of};
 use schema::data::{Decimal, Kind, Schema, Value};
-use sql_plan::envelope::{Envelope, column_of};
 use std::sync::Arc;
 
 const YEAR_10000_MS: u64 = 253_402_300_800_000;

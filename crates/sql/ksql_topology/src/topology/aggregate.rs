@@ -18,8 +18,8 @@ use crate::{
     plan::{AggregateStep, Step, key_name, window_info},
     text::{Error, Expression, Field, Span, SqlType, TimeUnit, WindowShape, parse_window},
 };
+use ksql_plan::analyse::aggregation;
 use schema::data::Value;
-use sql_plan::analyse::aggregation;
 use std::{
     cell::Cell,
     sync::{

@@ -1,7 +1,7 @@
 //! Decides whether the columns of the format JSON mean the payload of Connect's envelope, or the
 //! envelope itself.
 use crate::text::{Field, SqlType};
-use sql_plan::{envelope::Envelope, json::Json};
+use ksql_plan::{envelope::Envelope, json::Json};
 
 /// Whether a key or a value of this type can mean a payload. Otherwise it reads an envelope as it
 /// is.

@@ -15,4 +15,4 @@ pub mod format;
 pub mod public;
 pub mod topology;
 
-use sql_plan::{catalogue, eval, functions, plan, text};
+use ksql_plan::{catalogue, eval, functions, plan, text};

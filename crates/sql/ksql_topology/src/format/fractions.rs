@@ -6,8 +6,8 @@ use crate::{
     eval::LogEntry,
     text::{Field, SqlType},
 };
+use ksql_plan::envelope::column_of;
 use schema::data::Decimal;
-use sql_plan::envelope::column_of;
 use std::{fmt, sync::Arc};
 
 /// The cause of the entry in the processing log.

@@ -17,10 +17,10 @@ mod sampled;
 pub use envelopes::may_mean_payload;
 pub use examples::parse_exactly;
 pub use fractions::{CUT_FRACTION, FractionLog};
+pub use ksql_plan::json;
 pub use postgres_values::POSTGRES_VALUES;
 pub use registered::{Topic, for_shared_topic, format_of, schema_codec};
 pub use sampled::SAMPLED;
-pub use sql_plan::json;
 
 use crate::{
     catalogue::{Feature, Format, FormatInfo},
@@ -30,10 +30,10 @@ use crate::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use fields::Fields;
 use json::{Dates, Json};
+use ksql_plan::envelope::Envelope;
 use objects::Objects;
 use registered::RegistryCodec;
 use schema::data::{Decimal, Value};
-use sql_plan::envelope::Envelope;
 use std::{borrow::Cow, sync::Arc};
 
 /// Serializes and deserializes the key columns or the value columns of a record.

@@ -7,7 +7,7 @@ use crate::{
     eval::RowError,
     text::{Field, SqlType},
 };
-use sql_plan::envelope::column_of;
+use ksql_plan::envelope::column_of;
 
 /// The property of a format whose columns come from a sample. No stored plan has it.
 pub const SAMPLED: &str = "sampled";
