@@ -334,7 +334,7 @@ def costs_in_flink(tables: list[SharedTable]) -> dict[int, float]:
         f"-Djava.io.tmpdir={folder()}",
         "-cp",
         classes,
-        HERE.parent / "sql/FlinkSql.java",
+        HERE.parent / "bench/FlinkSql.java",
         port,
         10_000,
         stdout=subprocess.PIPE,

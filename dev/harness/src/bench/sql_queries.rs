@@ -550,7 +550,7 @@ impl Bench {
             &sql_peers::flink_classes(&self.tools),
         ]);
         command
-            .arg(workspace::root().join("interop/sql/FlinkSql.java"))
+            .arg(workspace::root().join("interop/bench/FlinkSql.java"))
             .args([
                 port.to_string(),
                 self.commit_ms.unwrap_or(CHECKPOINT_MS).to_string(),
@@ -638,7 +638,7 @@ impl Bench {
         let query = &QUERIES[index];
         let output = self.file("duckdb.json");
         let mut command = process::command("python3");
-        command.arg(workspace::root().join("interop/sql/duckdb_query.py"));
+        command.arg(workspace::root().join("interop/bench/duckdb_query.py"));
         command.args([
             &format!(
                 "WITH {bids}, {auctions}, openings AS (FROM auctions) {}",

@@ -56,7 +56,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         session.check(name, || {
             let mut client = process::command(program);
             client
-                .arg(workspace::root().join("interop/sql").join(script))
+                .arg(workspace::root().join("interop/ksql").join(script))
                 .arg(&server.url);
             client
                 .env("PYTHONPATH", clients.join("python"))
@@ -127,7 +127,7 @@ fn under_faults(session: &mut Session<'_>, kind: Kind, script: &[&str], check: &
     let broker = session.broker_of(kind, kind.name(), &settings)?;
     let mut python = process::command("python3");
     python
-        .arg(workspace::root().join("interop/sql").join(script[0]))
+        .arg(workspace::root().join("interop/ksql").join(script[0]))
         .arg(broker::binary())
         .arg(&broker.address);
     python.arg(session.folder("servers")).args(&script[1..]);

@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 fn the_list_of_functions_is_fresh() {
     let page = reference(Functions::built_in());
     let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/sql-functions.md");
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/ksqldb-functions.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, &page).unwrap();
@@ -25,7 +25,7 @@ fn the_list_of_functions_is_fresh() {
     let committed = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == page,
-        "docs/reference/sql-functions.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
+        "docs/reference/ksqldb-functions.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
     );
 }
 

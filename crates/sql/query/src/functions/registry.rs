@@ -77,7 +77,7 @@ pub fn reference() -> String {
         These work as in PostgreSQL 15, in queries, views and sinks. The page of `SELECT` has \
         [the differences](sql/select.md#differences-from-postgresql). A materialized view \
         [refuses](view-queries.md#what-is-refused) those whose result can change for the \
-        same row. [ksqlDB's dialect](sql-functions.md) has its own functions.\n\n\
+        same row. [ksqlDB's dialect](ksqldb-functions.md) has its own functions.\n\n\
         `?` marks an optional argument, `...` one that repeats, and `[]` as a name a subscript.\n\
         `T` stands for each type in the last column, also in names: `T_agg` is `json_agg` and \
         `jsonb_agg`.\n",

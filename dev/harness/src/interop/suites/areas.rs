@@ -225,7 +225,7 @@ pub(super) const KSQL: Area = Area {
         "crates/sql/sql_views",
         "crates/streams",
     ],
-    reads: &["docs/ksqldb", "interop/sql"],
+    reads: &["docs/ksqldb", "interop/ksql"],
 };
 
 pub(super) const LIBRARIES: Area = Area {
