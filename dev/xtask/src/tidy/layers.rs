@@ -129,6 +129,24 @@ const CLUSTER_INTERNALS: &[&str] = &[
 /// Connect with all its connectors. An edit of the query engine must not rebuild them.
 const CONNECT: &[&str] = &["connect", "connectors", "database_connectors", "files"];
 
+/// ksqlDB's dialect, and the WebAssembly that its expressions call.
+const GUEST: &[&str] = &["ksql", "ksql_plan", "ksql_topology", "wasm"];
+
+/// PostgreSQL's dialect, and what both dialects share. Of SQL's crates, only `sql` knows the guest too.
+const WITHOUT_GUEST: &[&str] = &[
+    "sql_values",
+    "query",
+    "incremental",
+    "table",
+    "row_formats",
+    "postgres_wire",
+    "sql_views",
+    "sql_catalog",
+    "sql_runtime",
+    "sql_relations",
+    "sql_statements",
+];
+
 /// Packages that bring a runtime, sockets or randomness into whoever depends on them.
 const RUNTIMES: &[&str] = &["tokio", "mio", "async-std", "smol", "openraft"];
 
@@ -170,6 +188,17 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
             ));
         }
 
+        // Each other crate of the guest uses this one.
+        if WITHOUT_GUEST.contains(&place.name)
+            && let Some(path) = workspace.path(&member.package, "mainstem-ksql-plan")
+        {
+            problems.push(format!(
+                "crate `{}`: reaches ksqlDB's dialect, which is a guest: {}",
+                member.name,
+                path.join(" -> ")
+            ));
+        }
+
         if CONNECT.contains(&place.name)
             && let Some(path) = workspace.path(&member.package, "mainstem-query")
         {
@@ -203,6 +232,11 @@ pub(super) fn arrow_problem(from: &Place, to: &Place) -> Option<String> {
     }
     if to.rank >= from.rank {
         return Some(format!("{arrow}: an arrow points to a lower layer only"));
+    }
+    if WITHOUT_GUEST.contains(&from.name) && GUEST.contains(&to.name) {
+        return Some(format!(
+            "{arrow}: ksqlDB's dialect is a guest; reach it through `Guest` or `GuestDialect`"
+        ));
     }
     if from.kind == Kind::Part && CLUSTER_INTERNALS.contains(&to.name) {
         return Some(format!(

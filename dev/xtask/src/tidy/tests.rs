@@ -32,6 +32,15 @@ fn arrows_point_down() {
     check_arrow("broker", "testkit", Some("only tests"));
 }
 
+#[test]
+fn only_the_top_crate_of_sql_knows_both_dialects() {
+    check_arrow("sql", "ksql", None);
+    check_arrow("ksql", "sql_runtime", None);
+    check_arrow("sql_statements", "ksql_plan", Some("is a guest"));
+    check_arrow("sql_catalog", "ksql_topology", Some("is a guest"));
+    check_arrow("sql_runtime", "wasm", Some("is a guest"));
+}
+
 /// Says how many problems a file of that name and text has.
 #[track_caller]
 fn check_source(path: &str, text: &str, expected: usize) {
