@@ -55,6 +55,7 @@ pub(crate) fn export(client: &Client) -> Result<Export> {
         warnings: std::iter::from_fn(|| client.control.warnings.pop()).collect(),
     })
 }
+
 /// A function in both dialects gets PostgreSQL's, unless a persistent query calls it.
 fn functions(scope: &Scope<'_>) -> Vec<ExportedObject> {
     let engine = scope.engine();

@@ -5,10 +5,11 @@
 //! speaks HTTP.
 //!
 //! This crate builds the parts and has the ports. It is the only one that knows both dialects, and
-//! chooses that of each statement. The parts are in five internal crates:
-//! `sql_catalog`, `sql_runtime`, `sql_relations`, `sql_statements` and `ksql`. Each concern is a type
-//! whose fields are the parts that it needs; `server::components` connects them. A method that acts
-//! for a caller takes an `Access`.
+//! chooses that of each statement.
+//!
+//! The parts are in five internal crates: `sql_catalog`, `sql_runtime`, `sql_relations`,
+//! `sql_statements` and `ksql`. Each concern is a type whose fields are the parts that it needs;
+//! `server::components` connects them. A method that acts for a caller takes an `Access`.
 //!
 //! Each module uses only those before it in this table, which `cargo xtask tidy` checks.
 //!

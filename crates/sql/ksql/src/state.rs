@@ -1,7 +1,7 @@
 //! Pure: the streams, tables, functions and persistent queries of this dialect.
 //!
-//! [`KsqlState`] is the guest of the [`Engine`](sql_catalog::engine::Engine), which hands it the commands that are not about
-//! PostgreSQL's objects. It never fails: a command that cannot be applied becomes a
+//! [`KsqlState`] is the guest of the [`Engine`](sql_catalog::engine::Engine), which hands it the
+//! commands that are not about PostgreSQL's objects. One that cannot be applied becomes a
 //! [`FailedCommand`] entry, and all others go on. [`KsqlEngine`] leads from an engine to that state.
 //!
 //! The types of a planned statement are here, too. `planner` makes them.

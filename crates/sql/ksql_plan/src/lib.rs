@@ -1,4 +1,4 @@
-//! Pure: parses, analyses and plans SQL statements, and evaluates expressions.
+//! Pure: parses, analyses and plans the statements of ksqlDB's dialect, and evaluates its expressions.
 //!
 //! A statement goes through these modules in order:
 //!
@@ -13,8 +13,7 @@
 //! Invariants: an expression is compiled once, and its error in one row is NULL in that row. Each
 //! statement is printed as ksqlDB prints it.
 //!
-//! Not here: topics, state stores and HTTP. The crate `mainstem-sql` runs the plans, and re-exports
-//! these modules.
+//! Not here: topics, state stores and HTTP. The crate `ksql` runs the plans.
 #![warn(missing_docs)]
 
 pub mod analyse;

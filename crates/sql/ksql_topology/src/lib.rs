@@ -1,4 +1,4 @@
-//! The part of SQL that every record passes through.
+//! The part of ksqlDB's dialect that every record passes through.
 //!
 //! [`topology`] turns a plan into a topology of Streams, and [`mod@format`] reads and writes keys
 //! and values. They are a crate of their own so that a release build optimises only them for speed,
