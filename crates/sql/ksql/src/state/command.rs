@@ -165,3 +165,17 @@ impl Write {
         .into_bytes()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_dialects_write_a_command_without_a_plan_alike() {
+        let json = r#"{"statement":"PAUSE ALL;","streamsProperties":{"a":"b"},"originalProperties":{},"version":11}"#;
+        let command: Command = serde_json::from_str(json).unwrap();
+
+        assert_eq!(serde_json::to_string(&command).unwrap(), json);
+        assert_eq!(serde_json::to_string(&command.common).unwrap(), json);
+    }
+}
