@@ -19,7 +19,7 @@ from targets import MariaDb, Postgres, Target
 
 from suitekit.processes import CommandError, kill
 from suitekit.servers import MAINSTEM, start_postgres
-from suitekit.waiting import until, until_matches
+from suitekit.waiting import eventually, until, until_matches
 from suitekit.web import fetch
 
 SECRET = "4111-1111-1111-1111"
@@ -138,7 +138,9 @@ class Pipeline:
 
     def indexed(self) -> list[Record]:
         fetch(f"{self.search}/_refresh", method="POST")
-        found = fetch(f"{self.search}/{self.topic}/_search?ignore_unavailable=true&size=100")
+        # An index that was just created answers 503 until its shard has started.
+        url = f"{self.search}/{self.topic}/_search?ignore_unavailable=true&size=100"
+        found = eventually(fetch, url)
         return [hit["_source"] for hit in json.loads(found)["hits"]["hits"]]
 
     def archived(self) -> list[Record]:
