@@ -132,6 +132,12 @@ def test_views_of_undeclared_topics_keep_their_types_and_their_state(
     restart(server, MAINSTEM)
     with pytest.raises(psycopg.Error, match="is not confirmed"):
         server.query("CREATE MATERIALIZED VIEW later AS SELECT count(*) FROM gifts")
+
+    # A source of that name takes the topic's place in the next replacement.
+    server.query("CREATE SOURCE gifts (amount bigint) FROM KAFKA")
+    server.query(statements[0])
+    with pytest.raises(psycopg.errors.DependentObjectsStillExist):
+        server.query("DROP SOURCE gifts")
     server.stop()
 
 

@@ -36,14 +36,12 @@ pub struct CompiledView {
     pub enum_orders: Vec<Vec<String>>,
 }
 
-/// Finds a table by its schema and its name. See [`Execution::former_topic`].
-type FormerTopic<'a> = dyn Fn(Option<&str>, &str) -> Result<Option<Arc<Table>>> + 'a;
-
 /// A catalog that notes what each name of a query means.
 struct PlanningCatalog<'a> {
     context: &'a Context,
     names: RefCell<Vec<(Name, Arc<Table>)>>,
-    former_topic: &'a FormerTopic<'a>,
+    /// See [`Execution::as_read_before`].
+    as_read_before: &'a dyn Fn(Arc<Table>) -> Result<Arc<Table>>,
     event_time: &'a dyn Fn(&Table) -> Option<usize>,
     time_value: TimeValue,
     may_outgrow: &'a dyn Fn(Type, i32) -> bool,
@@ -51,10 +49,8 @@ struct PlanningCatalog<'a> {
 
 impl Catalog for PlanningCatalog<'_> {
     fn table(&self, schema: Option<&str>, name: &str) -> Result<Option<Arc<Table>>> {
-        let found = match (self.former_topic)(schema, name)? {
-            None => self.context.table(schema, name)?,
-            former => former,
-        };
+        let named = self.context.table(schema, name)?;
+        let found = named.map(self.as_read_before).transpose()?;
         let name = Name {
             schema: schema.map(str::to_owned),
             name: name.to_owned(),
@@ -130,14 +126,14 @@ impl Execution {
         zone: String,
     ) -> Result<ViewQuery> {
         self.keep_stored_topics(replaced);
-        let former_topic = |schema: Option<&str>, name: &str| match replaced {
-            Some(view) => self.former_topic(view, schema, name),
-            None => Ok(None),
+        let as_read_before = |named| match replaced {
+            Some(view) => self.as_read_before(view, named),
+            None => Ok(named),
         };
         let catalog = PlanningCatalog {
             context,
             names: RefCell::default(),
-            former_topic: &former_topic,
+            as_read_before: &as_read_before,
             event_time: &|_| None,
             time_value: TimeValue::Refused,
             may_outgrow: &|_, _| false,
@@ -233,7 +229,7 @@ impl Execution {
         let catalog = PlanningCatalog {
             context,
             names: RefCell::default(),
-            former_topic: &|_, _| Ok(None),
+            as_read_before: &Ok,
             event_time: &event_time,
             time_value: match view_options.clock_interval_micros {
                 _ if view.is_frozen_table() => TimeValue::Fixed,

@@ -146,31 +146,23 @@ impl Execution {
         *self.topics.stored.lock() = tables;
     }
 
-    /// Returns what a name in the new query of a view means, if that view has read a topic by it
-    /// in the way of an earlier release.
-    pub(super) fn former_topic(
+    /// Returns the table that the new query of a view reads in the place of one that it names. They
+    /// differ if that is a topic which the view has read in the way of an earlier release.
+    pub(super) fn as_read_before(
         &self,
         replaced: &Relation,
-        schema: Option<&str>,
-        name: &str,
-    ) -> Result<Option<Arc<Table>>> {
-        let mut inputs = replaced.query.inputs.iter();
-        let Some(input) = inputs.find(|it| it.schema.as_deref() == schema && it.name == name)
-        else {
-            return Ok(None);
+        named: Arc<Table>,
+    ) -> Result<Arc<Table>> {
+        let former = match self.topics.of(&named).map(|it| it.target()) {
+            Some(Target::BareTopic(topic)) => Target::Topic(topic),
+            Some(records @ Target::Records(_)) => records,
+            _ => return Ok(named),
         };
 
-        let is_stored = self
-            .topics
-            .stored
-            .lock()
-            .iter()
-            .any(|it| it.target() == input.target);
-        if is_stored || matches!(input.target, Target::Topic(_)) {
-            self.input_topic(&input.target)
-        } else {
-            Ok(None)
+        if replaced.query.inputs.iter().all(|it| it.target != former) {
+            return Ok(named);
         }
+        Ok(self.input_topic(&former)?.unwrap_or(named))
     }
 
     /// Refuses to store a view over an undeclared topic while a rollback is possible.
