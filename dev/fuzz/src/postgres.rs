@@ -56,6 +56,9 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
 
 /// Bytes that begin with 0 are a whole connection. Others are a script of messages after the login.
 pub fn postgres_connection(data: &[u8]) {
+    // As on a server, queries can call the functions of ksqlDB's dialect.
+    ksql_plan::postgres::install();
+
     let mut input = data.to_vec();
     if data.first() != Some(&0) {
         input = LOGIN.to_vec();

@@ -307,6 +307,9 @@ fn keys_are_inferred() {
 
 #[test]
 fn what_cannot_be_maintained_is_refused_with_the_reason() {
+    // `unix_timestamp` is a function of ksqlDB's dialect.
+    ksql_plan::postgres::install();
+
     for (sql, reason) in [
         ("SELECT random()", "changes from call to call"),
         ("SELECT unix_timestamp()", "changes from call to call"),

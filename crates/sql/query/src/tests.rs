@@ -454,6 +454,8 @@ fn records_and_repeated_keys_give_no_wrong_answer() {
 
 #[test]
 fn calls_the_functions_of_persistent_queries() {
+    ksql_plan::postgres::install();
+
     check(
         "select ucase(url_extract_host('http://example.org/a'))",
         "EXAMPLE.ORG",
