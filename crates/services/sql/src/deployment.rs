@@ -20,7 +20,7 @@
 //!    agree (`server/rollout.rs`). `mainstem sql test` uses the same planner on a temporary broker.
 //! 4. A view whose rebuild would lose history gets a *revision* of its generation, if
 //!    `ViewPlan::can_succeed`. Its workers agree on that at a barrier, withdraw the rows of the
-//!    last aggregation, and go on with the new plan (`view/worker/revision.rs`). Other edits of the
+//!    last aggregation, and go on with the new plan (`worker/revision.rs`). Other edits of the
 //!    select list give a *graft* (`plan/graft.rs`): the running operators with a new tail, which is
 //!    filled from their state or from the result. With `history = 'keep'`, the rest give a
 //!    *continuation* (`plan/continuation.rs`).
