@@ -4,7 +4,7 @@ use crate::{Place, last, wait_for};
 use bytes::Bytes;
 use client::{
     Admin, TopicPartition,
-    admin::{ConfigChange, IsolationLevel, NewPartitions, OffsetSpec, Resource},
+    admin::{CommittedOffset, ConfigChange, IsolationLevel, NewPartitions, OffsetSpec, Resource},
     producer::Record,
 };
 use mainstem_streams::{
@@ -218,7 +218,7 @@ fn write_earlier_folder(folder: &Path, count: i64, now: i64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_without_topic_ids_goes_on_if_it_agrees_with_its_changelog() {
     for (stored, expected_restored) in [(5, 0), (77, 1)] {
-        let (place, _, folder) = place().await;
+        let (place, admin, folder) = place().await;
         let now = testkit::now_ms();
         place.create("app-counts-changelog", 1).await;
         send(
@@ -229,6 +229,19 @@ async fn a_folder_without_topic_ids_goes_on_if_it_agrees_with_its_changelog() {
         )
         .await;
         write_earlier_folder(folder.path(), stored, now);
+
+        // State without committed offsets would be a lost position.
+        let start_of_input = CommittedOffset {
+            offset: 0,
+            leader_epoch: -1,
+            metadata: String::new(),
+        };
+        let offsets = [(TopicPartition::new("in", 0), start_of_input)].into();
+        admin
+            .alter_group_offsets("app", &offsets)
+            .await
+            .only()
+            .unwrap();
 
         for (expected, expected_restored) in [("6", expected_restored), ("7", 0)] {
             let application = start(
