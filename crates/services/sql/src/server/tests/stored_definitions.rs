@@ -92,6 +92,9 @@ fn each_kind_of_definition_comes_back_byte_for_byte() {
 #[test]
 #[ignore = "needs the folder shared; run by cargo xtask shared-tests"]
 fn the_definitions_of_released_versions_come_back_byte_for_byte() {
+    // No server runs here, which would do that before it reads a plan.
+    ksql_plan::postgres::install();
+
     let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared");
     let shared = std::env::var_os("MAINSTEM_SHARED").map_or_else(beside, PathBuf::from);
 
