@@ -16,7 +16,7 @@ use super::{
     steps::{Action, Step},
 };
 use crate::routing::{Route, Router};
-use ksql::{request::script::zone_of, state::KsqlEngine};
+use ksql::request::script::zone_of;
 use ksql_plan::text;
 use postgres_wire::{DATABASE, SessionState, codes};
 use query::{Error, Result, SqlState, definition::Statement};

@@ -1,6 +1,6 @@
 //! Cuts a request into statements, parses them, and says what kind each one is.
 use super::failure::ExecutionError;
-use crate::state::{KsqlEngine, StatementError};
+use crate::state::{KsqlEngine, StatementError, check_readable, join_qualified_names};
 use ksql_plan::text::{self, Error, ParsedStatement, Statement, ViewStatement};
 use parking_lot::Mutex;
 use postgres_wire::is_query;
