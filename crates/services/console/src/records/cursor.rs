@@ -58,6 +58,13 @@ impl Cursor {
         )
     }
 
+    /// Returns what remains after a window.
+    pub(super) fn beyond(&self, direction: Direction, window: &Self) -> Self {
+        let mut rest = self.clone();
+        rest.advance(direction, window);
+        rest
+    }
+
     /// Removes what was read from the near end of each range.
     pub(super) fn advance(&mut self, direction: Direction, read: &Self) {
         for (partition, read) in read.iter() {

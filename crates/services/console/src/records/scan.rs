@@ -49,6 +49,11 @@ pub(super) async fn search(
                 read_window(reader, scanner, page, &window, width, done(&cursor)).await?;
         }
 
+        page.hold_back(&cursor.beyond(direction, &window));
+        let may_grow = !page.is_too_large && scanner.scanned - scanned < ROUND_RECORDS;
+        // What the page does not cover is read again, and counts then.
+        scanner.scanned = scanned + page.searched();
+
         let (records, covered) = page.finish();
         limit -= records.len();
         cursor.advance(direction, &covered);
@@ -65,7 +70,7 @@ pub(super) async fn search(
             return Ok("limit");
         } else if started.elapsed() > TIME_BUDGET {
             return Ok("time");
-        } else if covered == window && scanner.scanned - scanned < ROUND_RECORDS {
+        } else if may_grow {
             width = MAX_WIDTH.min(width * 8);
         }
     }

@@ -113,6 +113,7 @@ impl Scanner {
             }
 
             self.scanned += 1;
+            let ordinal = page.note(partition, record.timestamp);
             if self.filter.matches(&mut self.view, partition, &record) {
                 self.matched += 1;
                 let mut found = MatchedRecord::new(batch, &record);
@@ -127,6 +128,7 @@ impl Scanner {
                     Entry {
                         offset: found.offset,
                         timestamp: found.timestamp,
+                        ordinal,
                         bytes,
                         record: found,
                     },
