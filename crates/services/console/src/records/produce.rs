@@ -16,6 +16,7 @@ use client::{
 use inspect::key_placement::{KeyHash, Mismatch};
 use serde_json::json;
 use std::time::Duration;
+use web::Operation;
 
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -47,7 +48,7 @@ pub(crate) async fn placement(access: Access, Path(topic): Path<String>, bytes: 
 
 pub(crate) async fn produce(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
     let records = input::encode(&access, &topic, vec![body(&bytes)?]).await?;
-    let producer = producer_for(&access, &topic).await?;
+    let producer = producer_for(&access, &topic, &records).await?;
     let written = send(&producer, &topic, &records[0]).await?.wait().await?;
     access.console.sampler.refresh();
     Ok(Json(
@@ -59,7 +60,7 @@ pub(crate) async fn produce(access: Access, Path(topic): Path<String>, bytes: By
 /// and the first reason.
 pub(crate) async fn import(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
     let records = input::encode(&access, &topic, body(&bytes)?).await?;
-    let producer = producer_for(&access, &topic).await?;
+    let producer = producer_for(&access, &topic, &records).await?;
     let mut deliveries = Vec::new();
     let mut failed = Vec::new();
     let mut problem = None;
@@ -97,12 +98,29 @@ pub(super) fn config() -> producer::Config {
     }
 }
 
-async fn producer_for(access: &Access, topic: &str) -> Result<Producer> {
-    // A producer would create a topic that was deleted meanwhile.
-    access
+async fn producer_for(access: &Access, topic: &str, records: &[EncodedRecord]) -> Result<Producer> {
+    // Without this right a producer gets no id, and that error names the cluster. Only a
+    // refusal goes through `require`, because the audit log has no lines for written records.
+    let rights = [Operation::Write.on_topic(topic)];
+    if access.caller.has(&rights).await?.contains(&false) {
+        access.caller.require(&rights).await?;
+    }
+
+    // A producer would create a topic that was deleted meanwhile, and wait for a missing partition.
+    let found = access
         .cluster
         .fresh_topic(topic, OnUnknownTopic::Fail)
         .await?;
+    let mut chosen = records.iter().filter_map(|record| record.partition);
+    if let Some(partition) = chosen.find(|index| found.partition(*index).is_none()) {
+        let error = client::Error::UnknownPartition {
+            topic: topic.to_owned(),
+            partition,
+            partitions: found.partitions.len(),
+        };
+        return Err(error.into());
+    }
+
     Ok(Producer::new(&access.cluster, config()))
 }
 
