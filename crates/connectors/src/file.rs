@@ -14,10 +14,11 @@ use connect_api::{
         Importance::{High, Low},
         Policy, Settings, keys,
     },
-    connector::{Connector, Step},
+    connector::{Connector, Finding, Step},
     plugin::ConnectorPlugin,
     resources,
 };
+use std::path::Path;
 
 /// Returns `FileStreamSourceConnector`, which sends the lines of a file and follows it as it grows.
 pub fn source() -> ConnectorPlugin {
@@ -80,6 +81,25 @@ struct SinkConnector(Settings);
 impl Connector for SinkConnector {
     fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
         Box::pin(async move { Ok(vec![self.0.clone(); max_tasks]) })
+    }
+
+    /// A task creates its file, but no folder.
+    fn check(&mut self) -> Step<'_, Vec<Finding>> {
+        let problem = self.0.get("file").and_then(|name| {
+            let path = Path::new(name);
+            if path.is_dir() {
+                return Some(format!("{name} is a folder; name a file in it"));
+            }
+            let folder = path
+                .parent()
+                .filter(|it| !it.as_os_str().is_empty() && !it.is_dir())?;
+            Some(format!(
+                "the worker has no folder {}; create it first",
+                folder.display()
+            ))
+        });
+        let finding = problem.map(|problem| Finding::new("file", problem));
+        Box::pin(async move { finding.into_iter().collect() })
     }
 }
 

@@ -72,6 +72,34 @@ fn check_secrets(resolved: &Settings) -> Result<(), Problem> {
     }
 }
 
+/// Finds the topics of a connector whose names no broker accepts.
+fn illegal_topics(catalogue: &Catalogue, settings: &Settings) -> Vec<Finding> {
+    let is_sink = lookup::connector(catalogue, settings).is_ok_and(|it| it.kind() == Kind::Sink);
+    let keys: &[&str] = if is_sink {
+        &["topics"]
+    } else if lookup::list(settings, "transforms").is_empty() {
+        &["topic", "kafka.topic"]
+    } else {
+        // A transformation can rename the topic of a source.
+        &[]
+    };
+    let is_legal = |it: char| it.is_ascii_alphanumeric() || matches!(it, '.' | '_' | '-');
+
+    let mut findings = Vec::new();
+    for key in keys {
+        for name in lookup::list(settings, key) {
+            // Some connectors fill in placeholders.
+            if !name.contains('{') && !name.chars().all(is_legal) {
+                let message = format!(
+                    "`{name}` is no topic name; use only letters, digits, `.`, `_` and `-`"
+                );
+                findings.push(Finding::new(key, message));
+            }
+        }
+    }
+    findings
+}
+
 impl Connect {
     /// Returns what is wrong with a configuration. If nothing is, the connector tries to reach its
     /// other system.
@@ -81,6 +109,9 @@ impl Connect {
             resolved,
             secrets,
         } = self.check(&self.restored(settings).await).await?;
+        for finding in illegal_topics(&self.shared.catalogue, &resolved) {
+            infos.add_error(&finding.key, secrets.hide(&finding.message));
+        }
         if infos.error_count > 0 {
             return Ok(infos);
         }

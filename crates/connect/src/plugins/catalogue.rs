@@ -207,7 +207,12 @@ fn find<'a, P>(
         let known = || plugins.iter().map(|plugin| names(class(plugin), kind));
         let word = suffix(kind);
         let advice = match nearest(name, known().flatten()) {
-            Some(meant) => format!("did you mean {meant}?"),
+            Some(meant) => match meant.strip_suffix("$Key") {
+                Some(stem) if !name.contains('$') => {
+                    format!("did you mean {stem}$Value or {stem}$Key?")
+                }
+                _ => format!("did you mean {meant}?"),
+            },
             None => {
                 let known: Vec<_> = known().map(|[class, ..]| class).collect();
                 format!("available are: {}.", known.join(", "))
