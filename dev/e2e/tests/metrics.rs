@@ -467,6 +467,10 @@ const SERIES: &[(&str, Value)] = &[
         Is(1.0),
     ),
     (
+        r#"kafka_consumergroup_lag{consumergroup="g",topic="t",partition="1"}"#,
+        Is(0.0),
+    ),
+    (
         r#"kafka_consumergroup_lag_sum{consumergroup="g",topic="t"}"#,
         Is(1.0),
     ),

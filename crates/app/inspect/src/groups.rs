@@ -4,14 +4,14 @@
 //! and sends the right ones.
 use base::{ColdSort, CollectOrdered};
 use client::{
-    Admin, Error, ErrorCode, TopicPartition,
+    Admin, Error, ErrorCode, Topic, TopicPartition,
     admin::{
         CommittedOffset, DescribeGroupsOptions, GroupDescription, GroupListing, GroupMember,
-        GroupState, GroupType, OffsetsOf, ShareGroupOffsets, StreamsGroupDescription,
-        StreamsMember, Subtopology,
+        GroupState, GroupType, IsolationLevel, OffsetSpec, OffsetsOf, ShareGroupOffsets,
+        StreamsGroupDescription, StreamsMember, Subtopology,
     },
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// A group of any kind.
 #[derive(Clone, Debug)]
@@ -141,8 +141,10 @@ fn partitions_of_tasks(
 #[non_exhaustive]
 pub struct Position {
     /// The committed offset. For a share group, it is the start offset: the first record that is
-    /// not finished.
+    /// not finished. Without a commit, it is the log start offset.
     pub offset: i64,
+    /// False in a partition of the group's topics in which it has committed nothing.
+    pub is_committed: bool,
     /// The text that was committed with the offset. A share group has none.
     pub metadata: String,
     /// The number of records that a share group has not finished, if its broker counts them.
@@ -150,6 +152,11 @@ pub struct Position {
 }
 
 impl Position {
+    /// Returns the offset, if the group has committed it.
+    pub fn committed(&self) -> Option<i64> {
+        self.is_committed.then_some(self.offset)
+    }
+
     /// Returns the number of records that the group still has to process, if that is known. It is
     /// negative if the offset is beyond the end of the log.
     pub fn lag(&self, log_end_offset: Option<i64>) -> Option<i64> {
@@ -198,6 +205,7 @@ fn share_positions(listed: ShareGroupOffsets) -> Result<Positions, Error> {
             at,
             Position {
                 offset: share.start_offset,
+                is_committed: true,
                 metadata: String::new(),
                 unfinished: share.lag,
             },
@@ -214,6 +222,7 @@ fn committed_positions(committed: BTreeMap<TopicPartition, CommittedOffset>) -> 
             at,
             Position {
                 offset: committed.offset,
+                is_committed: true,
                 metadata: committed.metadata,
                 unfinished: None,
             },
@@ -222,10 +231,76 @@ fn committed_positions(committed: BTreeMap<TopicPartition, CommittedOffset>) -> 
     positions.collect_map()
 }
 
-/// Returns the positions of many groups. Each coordinator gets one request for its share groups,
-/// and one for the others.
+/// Completes the positions of groups with the other partitions of their topics. No commit says
+/// that a record of those was processed, so all of them count as lag.
+///
+/// Share groups do not belong here: their coordinator gives each partition a start offset.
+async fn add_uncommitted(admin: &Admin, topics: &[Arc<Topic>], groups: Vec<&mut Positions>) {
+    let by_name: BTreeMap<&str, &Topic> = topics
+        .iter()
+        .map(|topic| (&*topic.name, &**topic))
+        .collect_map();
+
+    let mut missing = Vec::new();
+    let mut requested = BTreeMap::new();
+    for positions in groups {
+        let mut names = Vec::from_iter(positions.keys().map(|at| &*at.topic));
+        names.dedup();
+
+        let mut partitions = Vec::new();
+        for topic in names.into_iter().filter_map(|name| by_name.get(name)) {
+            for partition in &topic.partitions {
+                let at = TopicPartition::new(Arc::clone(&topic.name), partition.index);
+                if positions.contains_key(&at) {
+                    continue;
+                }
+                if partition.leader.is_some() {
+                    requested.insert(at.clone(), OffsetSpec::Earliest);
+                }
+                partitions.push(at);
+            }
+        }
+        missing.push((positions, partitions));
+    }
+
+    let listed = Box::pin(admin.list_offsets(&requested, IsolationLevel::ReadUncommitted)).await;
+    let starts: BTreeMap<TopicPartition, i64> = listed
+        .into_iter()
+        .filter_map(|(at, start)| Some((at, start.ok()?.offset?)))
+        .collect_map();
+    for (positions, partitions) in missing {
+        for at in partitions {
+            // A partition that does not respond has no known end either, and so no known lag.
+            let position = Position {
+                offset: starts.get(&at).copied().unwrap_or(0),
+                is_committed: false,
+                metadata: String::new(),
+                unfinished: None,
+            };
+            positions.insert(at, position);
+        }
+    }
+}
+
+/// Returns the positions of a group in all partitions of its topics, from which its lag follows.
+pub async fn whole_positions(
+    admin: &Admin,
+    topics: &[Arc<Topic>],
+    group_id: &str,
+    group_type: Option<GroupType>,
+) -> Result<Positions, Error> {
+    let mut found = positions(admin, group_id, group_type).await?;
+    if group_type != Some(GroupType::Share) {
+        add_uncommitted(admin, topics, vec![&mut found]).await;
+    }
+    Ok(found)
+}
+
+/// Returns the positions of many groups in all partitions of their topics. Each coordinator gets
+/// one request for its share groups, and one for the others.
 pub async fn positions_of_all(
     admin: &Admin,
+    topics: &[Arc<Topic>],
     groups: Vec<GroupListing>,
 ) -> Vec<(GroupListing, Result<Positions, Error>)> {
     let mut sharing = Vec::new();
@@ -264,6 +339,16 @@ pub async fn positions_of_all(
         };
         all.push((group, found));
     }
+
+    let mut incomplete = Vec::new();
+    for (group, found) in &mut all {
+        if let Ok(positions) = found
+            && group.group_type != Some(GroupType::Share)
+        {
+            incomplete.push(positions);
+        }
+    }
+    add_uncommitted(admin, topics, incomplete).await;
     all
 }
 
@@ -302,6 +387,7 @@ mod tests {
     fn a_share_group_lags_by_what_it_has_not_finished() {
         let position = |unfinished| Position {
             offset: 4,
+            is_committed: true,
             metadata: String::new(),
             unfinished,
         };
@@ -328,13 +414,13 @@ mod tests {
         let admin = Admin::new(&cluster);
 
         // The first call repeats requests until the coordinator has loaded.
-        positions_of_all(&admin, groups.clone()).await;
+        positions_of_all(&admin, &[], groups.clone()).await;
         let (sender, requests) = std::sync::mpsc::channel();
         proxy.set_rule(move |exchange| {
             let _ = sender.send(exchange.key);
             testkit::Fate::Pass
         });
-        assert_eq!(positions_of_all(&admin, groups).await.len(), 20);
+        assert_eq!(positions_of_all(&admin, &[], groups).await.len(), 20);
         assert_eq!(
             requests
                 .try_iter()

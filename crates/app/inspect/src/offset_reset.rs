@@ -94,6 +94,9 @@ pub struct NewOffset {
     /// Set if the requested offset is outside the log.
     #[serde(rename = "note", skip_serializing_if = "Option::is_none")]
     pub clamped_to: Option<LogBound>,
+    /// Whether no record is as late as the requested time, so that the new offset is the log's end.
+    #[serde(skip)]
+    pub is_time_after_log: bool,
 }
 
 impl From<&Resolution> for NewOffset {
@@ -107,6 +110,7 @@ impl From<&Resolution> for NewOffset {
                 .current
                 .map(|current| resolution.offset - current),
             clamped_to: resolution.clamped_to(),
+            is_time_after_log: resolution.is_time_after_log,
         }
     }
 }
@@ -138,8 +142,8 @@ impl Serialize for LogBound {
 
 impl Plan {
     /// Computes the new offsets of the selected partitions. Without a selection, these are the
-    /// partitions of [`Target::Each`], or else all with a committed offset. The group need not
-    /// exist.
+    /// partitions of [`Target::Each`], or else all partitions of the topics with a committed
+    /// offset. The group need not exist.
     pub async fn new(
         admin: &Admin,
         group: &str,
@@ -178,7 +182,7 @@ impl Plan {
             partitions.extend(selection.resolve(admin).await?);
         }
         if selections.is_empty() {
-            partitions = default_partitions(group, &current, target);
+            partitions = default_partitions(admin, group, &current, target).await?;
         }
 
         let resolutions = resolve(admin, &partitions, &current, target, Rules::MAINSTEM).await?;
@@ -272,18 +276,32 @@ async fn current_offsets(
 }
 
 /// Returns the partitions to reset if none was selected.
-fn default_partitions(group: &str, current: &Offsets, target: &Target) -> BTreeSet<TopicPartition> {
+async fn default_partitions(
+    admin: &Admin,
+    group: &str,
+    current: &Offsets,
+    target: &Target,
+) -> Result<BTreeSet<TopicPartition>, client::Error> {
     if let Target::Each(offsets) = target {
-        return offsets.keys().cloned().collect_set();
+        return Ok(offsets.keys().cloned().collect_set());
+    }
+
+    // Who keeps the current offsets does not want to skip the partitions that have none.
+    let mut partitions: BTreeSet<TopicPartition> = current.keys().cloned().collect_set();
+    if *target != Target::Current {
+        for topic in admin.list_topics().await? {
+            if current.keys().any(|at| at.topic == topic.name) {
+                for partition in &topic.partitions {
+                    partitions.insert(TopicPartition::new(&*topic.name, partition.index));
+                }
+            }
+        }
     }
 
     // An application of Streams would process the records in its repartition topics twice, or skip
     // them.
-    current
-        .keys()
-        .filter(|at| role_of(group, &at.topic, true) != Some(Role::Repartition))
-        .cloned()
-        .collect_set()
+    partitions.retain(|at| role_of(group, &at.topic, true) != Some(Role::Repartition));
+    Ok(partitions)
 }
 
 /// A line in a file of offsets that cannot be read.

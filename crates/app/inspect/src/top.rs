@@ -107,7 +107,7 @@ impl Sampler {
         let mut committed = Vec::new();
         let mut listed = admin.list_groups(&GroupFilter::default()).await?.found;
         listed.retain(|it| !groups::is_of_sql_servers(it));
-        for (listed, positions) in groups::positions_of_all(&admin, listed).await {
+        for (listed, positions) in groups::positions_of_all(&admin, &topics, listed).await {
             committed.extend(positions.map(|positions| (listed, positions)));
         }
 

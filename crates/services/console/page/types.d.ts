@@ -40,7 +40,7 @@ export type Overview = {
   topics: number;
   groups: number;
   /** How many of the groups belong to views. */
-  viewGroups: number;
+  internalGroups: number;
   underReplicated: number;
   offline: number;
   hasDemo: boolean;

@@ -37,7 +37,6 @@ use terminal::counted;
 
 /// After this time, a list is shown without lags.
 const LAGS_TIMEOUT: Duration = Duration::from_secs(10);
-const GROUPS_AT_ONCE: usize = 64;
 /// Maximum time to fetch the records whose age is the time lag.
 const TIME_LAG_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -281,7 +280,7 @@ impl Row for Member {
     }
 }
 
-/// A partition with a committed offset or an owner in the group.
+/// A partition of a topic with committed offsets, or one with an owner in the group.
 #[derive(Debug, Serialize)]
 struct Partition {
     topic: String,
@@ -348,8 +347,8 @@ impl Document for GroupDocument {
     }
 }
 
-/// Returns the lag of the whole group. Nobody knows the lag of a partition without a committed
-/// offset: it depends on where the consumer will begin.
+/// Returns the lag of the whole group. It names the partitions without a committed offset,
+/// because a consumer that begins at their end will not read what they add.
 fn total_lag(partitions: &[Partition]) -> String {
     let lags: Vec<i64> = partitions
         .iter()
@@ -500,21 +499,14 @@ async fn list(arguments: List) -> Result<(), Failure> {
 
 /// Returns the lag of each group. It is unknown if that of one partition is.
 async fn total_lags(admin: &Admin, listed: &[GroupListing]) -> Vec<Option<Count>> {
-    let mut positions = Vec::new();
-    for some in listed.chunks(GROUPS_AT_ONCE) {
-        let mut requests = Vec::new();
-        for group in some {
-            let admin = Admin::new(admin.cluster());
-            let id = group.group_id.clone();
-            let kind = group.group_type;
-            requests.push(tokio::spawn(Box::pin(async move {
-                groups::positions(&admin, &id, kind).await.ok()
-            })));
-        }
-        for request in requests {
-            positions.push(request.await.ok().flatten().unwrap_or_default());
-        }
-    }
+    let Ok(topics) = admin.list_topics().await else {
+        return Vec::new();
+    };
+    let fetched = groups::positions_of_all(admin, &topics, listed.to_vec()).await;
+    let positions: Vec<_> = fetched
+        .into_iter()
+        .map(|(_, positions)| positions.unwrap_or_default())
+        .collect();
 
     let ends = log_ends(admin, positions.iter().flat_map(BTreeMap::keys))
         .await
@@ -632,7 +624,9 @@ fn host(member: &GroupMember) -> String {
 }
 
 async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Partition>, Error> {
-    let positions = groups::positions(admin, &group.group_id, Some(group.group_type)).await?;
+    let topics = admin.list_topics().await?;
+    let positions =
+        groups::whole_positions(admin, &topics, &group.group_id, Some(group.group_type)).await?;
     // In a share group, several members read one partition.
     let mut owners: BTreeMap<&TopicPartition, Vec<&str>> = BTreeMap::new();
     for member in &group.members {
@@ -664,7 +658,7 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
         Partition {
             topic: at.topic.to_string(),
             partition: at.partition,
-            current_offset: position.map(|position| position.offset),
+            current_offset: position.and_then(groups::Position::committed),
             log_end_offset: end,
             lag: lag(at),
             lag_estimated: lags.get(at).is_some_and(|lag| !lag.is_exact),

@@ -49,6 +49,24 @@ fn commit(dev: &Dev, group: &str, topic: &str, offset: i64) {
 }
 
 #[test]
+fn a_partition_without_a_commit_has_lag_and_is_reset() {
+    let dev = Dev::ephemeral();
+    dev.run("topic create t --partitions 2").ok();
+    dev.run_with("produce t -p 0", b"a\nb\n").ok();
+    dev.run_with("produce t -p 1", b"c\nd\ne\n").ok();
+    commit(&dev, "g", "t", 2);
+
+    assert_eq!(dev.run("group list -o json").json()[0]["lag"], 3);
+    let described = dev.run("group describe g -o json").json();
+    assert!(described["partitions"][1]["current_offset"].is_null());
+    assert_eq!(described["partitions"][1]["lag"], 3);
+
+    dev.run("group reset g --to-latest --execute").ok();
+    assert_eq!(dev.run("group offsets g -o json").json()[1]["offset"], 3);
+    assert_eq!(dev.run("group list -o json").json()[0]["lag"], 0);
+}
+
+#[test]
 fn a_group_shows_its_lag() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();

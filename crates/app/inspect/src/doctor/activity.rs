@@ -117,7 +117,8 @@ impl ClusterState {
             .offsets(admin, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)
             .await;
         let mut committed = Vec::new();
-        for (group, positions) in groups::positions_of_all(admin, listed.found).await {
+        let fetched = groups::positions_of_all(admin, &self.topics, listed.found).await;
+        for (group, positions) in fetched {
             match positions {
                 Ok(positions) => committed.push((group, positions)),
                 Err(error) => self.note_error(&error, Check::OFFSETS),
@@ -147,7 +148,7 @@ impl ClusterState {
                     .get(&partition)
                     .filter(|_| !is_share)
                     .map_or(0, |start| (start - position.offset).max(0));
-                if deleted_unread > 0 {
+                if deleted_unread > 0 && position.is_committed {
                     group.before_start.push((partition.clone(), deleted_unread));
                 }
 

@@ -64,7 +64,7 @@ export function view({ signal }) {
       ["Topics", known(latest?.topics)],
       [
         "Groups",
-        known(latest ? latest.groups - (setup.hasSql ? latest.viewGroups : 0) : undefined),
+        known(latest ? latest.groups - latest.internalGroups : undefined),
       ],
       ["Written", rate(latest?.chart.written.at(-1))],
       ["Under-replicated", known(behind), Boolean(behind) && "warning"],

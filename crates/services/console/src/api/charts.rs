@@ -28,7 +28,7 @@ impl LagSummary {
         let lag = topics.iter().try_fold(0_i64, |sum, topic| {
             Some(inspect::groups::add_lags(sum, topic.current_lag?))
         });
-        let trend = topics.iter().map(|topic| history.trend(&topic.lag)).sum();
+        let trend = topics.iter().map(|topic| history.trend(topic)).sum();
         Self {
             lag,
             lag_ms: topics

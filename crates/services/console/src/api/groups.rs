@@ -9,7 +9,7 @@ use axum::{Json, extract::Query};
 use base::CollectOrdered;
 use client::{
     TopicPartition,
-    admin::{GroupMember, GroupState, GroupType, OffsetSpec},
+    admin::{GroupListing, GroupMember, GroupState, GroupType, OffsetSpec},
 };
 use inspect::{groups, time_lag};
 use serde::Deserialize;
@@ -27,6 +27,13 @@ pub(super) struct Group {
     pub(super) id: String,
 }
 
+/// Whether the group belongs to a view, or elects the leader of registries or Connect workers.
+pub(super) fn is_internal(group: &GroupListing) -> bool {
+    let id = &group.group_id;
+    let is_of_view = id.starts_with("_confluent-ksql-") && id.contains("query_view.");
+    is_of_view || matches!(group.protocol_type.as_str(), "sr" | "connect")
+}
+
 pub(super) async fn list(access: Access) -> Reply {
     let visible = VisibleCluster::fetch(&access).await?;
     let history = access.console.sampler.history();
@@ -37,6 +44,7 @@ pub(super) async fn list(access: Access) -> Reply {
         json!({
             "id": reading.group.group_id,
             "type": reading.group.group_type.map(GroupType::word),
+            "isInternal": is_internal(reading.group),
             "protocol": reading.group.protocol_type,
             "state": reading.group.state.map(GroupState::word),
             "members": reading.members,
@@ -55,8 +63,15 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
     let group = Box::pin(groups::describe(&access.admin, &id))
         .await?
         .description;
-    let positions = groups::positions(&access.admin, &id, Some(group.group_type)).await?;
     let visible = VisibleCluster::fetch(&access).await?;
+    let kind = Some(group.group_type);
+    let positions = Box::pin(groups::whole_positions(
+        &access.admin,
+        &visible.topics,
+        &id,
+        kind,
+    ))
+    .await?;
 
     // In a share group, several members read one partition.
     let mut owners = BTreeMap::<&TopicPartition, Vec<&str>>::new();
@@ -82,7 +97,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
         Some(
             starts
                 .get(at)?
-                .saturating_sub(positions.get(at)?.offset)
+                .saturating_sub(positions.get(at)?.committed()?)
                 .max(0),
         )
     };
@@ -109,7 +124,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
         json!({
             "topic": &*at.topic,
             "partition": at.partition,
-            "offset": exact(positions.get(*at).map(|position| position.offset)),
+            "offset": exact(positions.get(*at).and_then(groups::Position::committed)),
             "end": exact(ends.get(*at).copied()),
             "lag": lag(at),
             "deleted": deleted(at),

@@ -73,6 +73,7 @@ pub(super) async fn overview(access: Access) -> Reply {
     let group_topics = visible.group_topics(&history);
     let mut slowest: Vec<_> = group_topics
         .iter()
+        .filter(|it| !it.topics.is_empty())
         .map(|it| (it.group, LagSummary::of(&history, &it.progress())))
         .collect();
     slowest.cold_sort_by_key(|(_, pace)| std::cmp::Reverse(pace.lag));
@@ -87,7 +88,7 @@ pub(super) async fn overview(access: Access) -> Reply {
         "brokers": metadata.brokers.len(),
         "topics": topics.len(),
         "groups": visible.groups.len(),
-        "viewGroups": visible.groups.iter().filter(|it| is_view_group(&it.group_id)).count(),
+        "internalGroups": visible.groups.iter().filter(|it| super::groups::is_internal(it)).count(),
         "underReplicated": partitions().filter(|it| it.isr.len() < it.replicas.len()).count(),
         "offline": partitions().filter(|it| it.leader.is_none()).count(),
         "hasDemo": visible.topic_names.contains("demo_orders"),
@@ -100,9 +101,4 @@ pub(super) async fn overview(access: Access) -> Reply {
         "chart": chart(&history, &topics, &progress, visible.sees_sizes),
         "sampling": sampling(&history),
     })))
-}
-
-/// The same rule as `isViewGroup` of the page, which hides these groups.
-fn is_view_group(id: &str) -> bool {
-    id.starts_with("_confluent-ksql-") && id.contains("query_view.")
 }

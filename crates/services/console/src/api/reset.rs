@@ -58,6 +58,7 @@ pub(super) async fn plan(access: Access, Query(Group { id }): Query<Group>, byte
             "current": exact(new.current_offset),
             "offset": new.new_offset.to_string(),
             "note": new.clamped_to.map(LogBound::note),
+            "isTimeAfterLog": new.is_time_after_log,
         })
     });
     Ok(Json(json!({ "offsets": offsets.collect::<Value>() })))

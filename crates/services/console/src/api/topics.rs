@@ -174,6 +174,7 @@ pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply 
     let sampled = history.topics.get(&topic.name);
     Ok(Json(json!({
         "name": name,
+        "id": topic.id.to_string(),
         "isInternal": is_internal(&topic),
         "partitions": partitions.collect::<Value>(),
         "size": sampled.and_then(|sampled| sampled.size.latest()).filter(|_| visible.sees_sizes),

@@ -7,7 +7,7 @@ use super::{
 use crate::{api::offsets, error::Result};
 use base::{ColdSort, CollectOrdered};
 use client::{
-    Admin, Cluster, TopicPartition,
+    Admin, Cluster, Topic, TopicPartition,
     admin::{DescribeGroupsOptions, GroupFilter, GroupListing, GroupState, GroupType, OffsetSpec},
 };
 use inspect::{groups, time_lag};
@@ -31,7 +31,7 @@ pub(super) async fn fetch(
     let admin = Admin::new(cluster);
     let topics = cluster.all_topics().await?;
     let listed = admin.list_groups(&GroupFilter::default()).await?.found;
-    let groups = group_offsets(&admin, &listed).await;
+    let groups = group_offsets(&admin, &topics, &listed).await;
     let ends = offsets(&admin, &topics, OffsetSpec::Latest).await;
     let mut sample = Sample {
         time,
@@ -55,17 +55,22 @@ async fn sizes(admin: &Admin) -> HashMap<Arc<str>, i64> {
     sizes
 }
 
-async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<String, GroupSample> {
+async fn group_offsets(
+    admin: &Admin,
+    topics: &[Arc<Topic>],
+    listed: &[GroupListing],
+) -> BTreeMap<String, GroupSample> {
     let mut found = BTreeMap::new();
     let mut consumer = Vec::new();
     let mut share = Vec::new();
     let mut streams = Vec::new();
-    for (listing, positions) in groups::positions_of_all(admin, listed.to_vec()).await {
+    for (listing, positions) in groups::positions_of_all(admin, topics, listed.to_vec()).await {
         let convert = |(at, it): (_, groups::Position)| {
             (
                 at,
                 Position {
                     offset: it.offset,
+                    is_committed: it.is_committed,
                     lag: it.lag(None),
                     lag_ms: None,
                 },

@@ -57,6 +57,7 @@ pub(super) struct GroupSample {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
     pub(super) offset: i64,
+    pub(super) is_committed: bool,
     pub(super) lag: Option<i64>,
     pub(super) lag_ms: Option<i64>,
 }
@@ -92,6 +93,10 @@ pub(crate) struct GroupHistory {
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     offsets: Offsets,
+    /// When an offset last went forward.
+    advanced_at: Option<i64>,
+    /// When the offsets were last reset. The lag before that says nothing about its trend.
+    reset_at: i64,
     pub(crate) read: Series,
     /// Keeps its value while a partition has no leader.
     pub(crate) lag: Series,
@@ -184,21 +189,21 @@ impl History {
 
     /// Returns the present change per second.
     pub(crate) fn rate(&self, series: &Series) -> Option<f64> {
-        self.rate_within(series, RATE_WINDOW_MS)
-    }
-
-    /// Returns the change per second during the last minute.
-    pub(crate) fn trend(&self, series: &Series) -> Option<f64> {
-        self.rate_within(series, TREND_WINDOW_MS)
-    }
-
-    fn rate_within(&self, series: &Series, window: i64) -> Option<f64> {
         let now = self.sampled_at()?;
-        let from = self
-            .times
-            .partition_point(|time| *time <= now - window)
-            .saturating_sub(1);
-        series.rate(self.times[from], now)
+        series.rate(self.sample_before(now - RATE_WINDOW_MS), now)
+    }
+
+    /// Returns the change of a lag per second during the last minute, or since a reset.
+    pub(crate) fn trend(&self, progress: &Progress) -> Option<f64> {
+        let now = self.sampled_at()?;
+        let from = self.sample_before(now - TREND_WINDOW_MS);
+        progress.lag.rate(from.max(progress.reset_at), now)
+    }
+
+    /// Returns the time of the last sample until `time`, or else that of the first one.
+    fn sample_before(&self, time: i64) -> i64 {
+        let later = self.times.partition_point(|sampled| *sampled <= time);
+        self.times[later.saturating_sub(1)]
     }
 
     /// Returns the times of a chart's points, which end with the latest sample.
@@ -237,6 +242,7 @@ impl History {
 
 impl GroupHistory {
     fn add(&mut self, sample: &GroupSample, counts: &Counts, time: i64, horizon: i64) {
+        let is_empty = self.members == Some(0) && sample.members == Some(0);
         self.members = sample.members;
         let Some(positions) = &sample.positions else {
             self.topics
@@ -252,21 +258,35 @@ impl GroupHistory {
             }
             let mut topic = earlier.remove(name).unwrap_or_default();
             let mut read = 0_i64;
+            let mut has_gone_back = false;
             let mut lag = Some(0_i64);
             let mut lag_ms = Some(0);
 
             for (at, position) in of_topic(positions, name) {
-                read = read.saturating_add(
-                    counts
-                        .of(at, topic.offsets.advance(at.partition, position.offset))
-                        .records,
-                );
+                if position.is_committed {
+                    let passed = topic.offsets.advance(at.partition, position.offset);
+                    has_gone_back |= passed.end < passed.start;
+                    read = read.saturating_add(counts.of(at, passed).records);
+                }
                 lag = lag
                     .zip(position.lag)
                     .map(|(sum, lag)| inspect::groups::add_lags(sum, lag));
                 lag_ms = lag_ms
                     .zip(position.lag_ms)
                     .map(|(most, lag_ms)| lag_ms.max(most));
+            }
+
+            // Consumers that assign partitions themselves are no members either. They differ from a
+            // reset in that they commit again and again.
+            let is_steady = topic
+                .advanced_at
+                .is_some_and(|at| time - at <= RATE_WINDOW_MS);
+            if read > 0 {
+                topic.advanced_at = Some(time);
+            }
+            if has_gone_back || (is_empty && !is_steady && read > 0) {
+                topic.reset_at = time;
+                read = 0;
             }
 
             topic.read.increase(time, read, horizon);
@@ -292,6 +312,7 @@ mod tests {
             let at = |partition| TopicPartition::new("t", partition);
             let position = Position {
                 offset: 0,
+                is_committed: true,
                 lag: ends[0],
                 lag_ms: None,
             };
@@ -348,6 +369,37 @@ mod tests {
     fn a_lag_is_unknown_while_a_partition_has_no_leader() {
         let history = history(&[(0, &[Some(7)]), (5, &[None])]);
         assert_eq!(history.groups["g"].topics["t"].current_lag, None);
+    }
+
+    #[test]
+    fn a_reset_is_no_reading() {
+        // Returns the rate and the trend of a group without members, sampled every 5 seconds.
+        let pace = |offsets: [i64; 4]| {
+            let mut history = History::default();
+            for (index, offset) in (0..).zip(offsets) {
+                let position = Position {
+                    offset,
+                    is_committed: true,
+                    lag: Some(900 - offset),
+                    lag_ms: None,
+                };
+                let group = GroupSample {
+                    members: Some(0),
+                    positions: Some([(TopicPartition::new("t", 0), position)].into()),
+                };
+                history.add(Sample {
+                    time: index * 5000,
+                    groups: [("g".to_owned(), group)].into(),
+                    ..Sample::default()
+                });
+            }
+            let progress = &history.groups["g"].topics["t"];
+            (history.rate(&progress.read), history.trend(progress))
+        };
+
+        assert_eq!(pace([0, 0, 600, 600]), (Some(0.0), Some(0.0)));
+        assert_eq!(pace([600, 600, 0, 0]), (Some(0.0), Some(0.0)));
+        assert_eq!(pace([0, 150, 300, 450]), (Some(20.0), Some(-30.0)));
     }
 
     #[test]

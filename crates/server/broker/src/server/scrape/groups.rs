@@ -48,7 +48,9 @@ pub(super) fn write(services: &Services, groups: Option<&GroupMetrics>, encoder:
 pub(super) struct GroupMetrics {
     members: BTreeMap<String, usize>,
     /// Committed offset by group, topic and partition.
-    committed: BTreeMap<(String, String, i32), i64>,
+    committed: BTreeMap<GroupPartition, i64>,
+    /// The committed offsets, and the log start offset in the other partitions of a group's topics.
+    positions: BTreeMap<GroupPartition, i64>,
     /// The high watermarks of these partitions by topic and index, as far as their leaders tell
     /// them.
     ends: Offsets,
@@ -84,8 +86,9 @@ impl GroupMetrics {
             metrics.committed.extend(offsets.await.ok()?);
         }
 
+        metrics.collect_positions(services).await;
         let partitions = metrics
-            .committed
+            .positions
             .keys()
             .map(|(_, topic, index)| (topic, *index))
             .collect_set();
@@ -94,13 +97,48 @@ impl GroupMetrics {
         Some(metrics)
     }
 
+    /// All records of a partition without a commit count as lag.
+    async fn collect_positions(&mut self, services: &Services) {
+        let image = services.node.image();
+        let mut read = Vec::from_iter(
+            self.committed
+                .keys()
+                .map(|(group, topic, _)| (group, topic)),
+        );
+        read.dedup();
+
+        let mut uncommitted = Vec::new();
+        for (group, name) in read {
+            let Some(topic) = image.topic_named(name) else {
+                continue;
+            };
+            let keys = topic
+                .partitions
+                .keys()
+                .map(|index| (group.clone(), name.clone(), *index));
+            uncommitted.extend(keys.filter(|key| !self.committed.contains_key(key)));
+        }
+
+        let partitions = uncommitted
+            .iter()
+            .map(|(_, topic, index)| (topic, *index))
+            .collect_set();
+        let starts = list_offsets(services, partitions, Bound::Start).await;
+        self.positions.clone_from(&self.committed);
+        for (group, topic, index) in uncommitted {
+            if let Some(start) = starts.get(&topic).and_then(|starts| starts.get(&index)) {
+                self.positions.insert((group, topic, index), *start);
+            }
+        }
+    }
+
     fn end(&self, topic: &str, index: i32) -> Option<i64> {
         self.ends.get(topic)?.get(&index).copied()
     }
 
     async fn collect_time_lag(&mut self, services: &Services) {
         let lagging = self
-            .committed
+            .positions
             .iter()
             .filter(|((_, topic, index), offset)| self.end(topic, *index) > Some(**offset));
         let lagging = lagging
@@ -122,11 +160,11 @@ impl GroupMetrics {
 
         let ages = time_lag::measure(
             services,
-            self.committed.iter().filter_map(unread).collect_map(),
+            self.positions.iter().filter_map(unread).collect_map(),
         )
         .await;
         let mut lag_ms = BTreeMap::new();
-        for committed @ ((group, topic, _), _) in &self.committed {
+        for committed @ ((group, topic, _), _) in &self.positions {
             let age = unread(committed).and_then(|(position, _)| ages.get(&position).copied());
             let oldest = lag_ms.entry((group.clone(), topic.clone())).or_insert(age);
             *oldest = oldest.zip(age).map(|(oldest, age)| oldest.max(age));
@@ -177,7 +215,9 @@ impl GroupMetrics {
         }
 
         let help = "Offset that the group has committed.";
-        self.by_partition(encoder, "current_offset", help, |_, offset| Some(offset));
+        self.by_partition(encoder, "current_offset", help, |key, _| {
+            self.committed.get(key).copied()
+        });
         let help = "Committed records that the group has not read. Negative if its offset is beyond the \
              end.";
         self.by_partition(encoder, "lag", help, |(_, topic, index), offset| {
@@ -206,7 +246,7 @@ impl GroupMetrics {
     ) {
         let mut sums = BTreeMap::<(&str, &str), i64>::new();
         let mut family = encoder.family(&format!("kafka_consumergroup_{short}"), Kind::Gauge, help);
-        for (key, offset) in &self.committed {
+        for (key, offset) in &self.positions {
             let (group, topic, partition) = key;
             let Some(value) = value(key, *offset) else {
                 continue;
