@@ -3,9 +3,10 @@
 import { Failure, explain, get, logIn, send } from "./api.js";
 import { clusterChoice } from "./clusters.js";
 import { toast } from "./ui/dialog.js";
-import { fill, h } from "./ui/dom.js";
+import { h } from "./ui/dom.js";
 import { field, input } from "./ui/form.js";
 import { callout, withCode } from "./ui/layout.js";
+import { whileBusy } from "./ui/running.js";
 
 /** A variable, because that module is checked with the settings in its own folder. */
 const SQL_HISTORY = "../../sql/page/sql/history.js";
@@ -64,24 +65,20 @@ function passwordForm(verdict, isOnlyWay) {
     autocomplete: "current-password",
   });
   const submit = h("button", { class: isOnlyWay ? "main" : null }, "Sign in");
-  const onsubmit = async (/** @type {Event} */ event) => {
-    event.preventDefault();
-    if (submit.ariaBusy) return;
-    submit.ariaBusy = "true";
-    fill(verdict);
+  const signIn = async () => {
     try {
       await logIn(user.value, password.value);
       await get("api/console").catch(withoutCookie);
       location.reload();
     } catch (error) {
-      const isWrong = error instanceof Failure && error.status === 401;
-      fill(
-        verdict,
-        callout("bad", isWrong ? "The user name or the password is wrong." : explain(error)),
-      );
       password.select();
-      submit.ariaBusy = null;
+      const isWrong = error instanceof Failure && error.status === 401;
+      throw isWrong ? new Error("the user name or the password is wrong") : error;
     }
+  };
+  const onsubmit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    whileBusy(submit, verdict, signIn);
   };
   return h(
     "form",

@@ -33,7 +33,7 @@ const FILES: &[(&str, &str)] = files! {
         "relations/links.js" "relations/load.js" "relations/relation.js" "relations/rows.js"
         "relations/tabs.js" "relations/view.js"
         "topics/topic.js" "topics/view.js" "ui/chart.js" "ui/dialog.js" "ui/dom.js" "ui/form.js"
-        "ui/format.js" "ui/icons.js" "ui/json.js" "ui/layout.js" "ui/live.js" "ui/table.js" "ui/tree.js"
+        "ui/format.js" "ui/icons.js" "ui/json.js" "ui/layout.js" "ui/live.js" "ui/running.js" "ui/table.js" "ui/tree.js"
     ]
     "sql/page/": [
         "console.css" "elements.js" "icon.svg" "server.js" "sql/answers.js" "sql/catalogue-view.js"

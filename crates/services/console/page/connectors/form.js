@@ -8,6 +8,7 @@ import { field, input, select, textArea } from "../ui/form.js";
 import { pairs } from "../ui/format.js";
 import { action, callout, card, withCode } from "../ui/layout.js";
 import { live } from "../ui/live.js";
+import { whileBusy } from "../ui/running.js";
 import { Table } from "../ui/table.js";
 import { colouredLine } from "../ui/tree.js";
 import { pathOf } from "./connect.js";
@@ -177,15 +178,11 @@ function form(cluster, plugin, own, config, isNew) {
   };
   /** @param {string} label @param {() => Promise<unknown>} run */
   const step = (label, run, kind = "") => {
-    const onclick = async () => {
-      if (!element || element.ariaBusy) return;
-      element.ariaBusy = "true";
-      [verdict, preview].forEach((part) => fill(part));
-      await run().catch((error) => fill(verdict, callout("bad", withCode(explain(error)))));
-      element.ariaBusy = null;
+    const onclick = (/** @type {MouseEvent} */ { currentTarget }) => {
+      fill(preview);
+      whileBusy(/** @type {HTMLElement} */ (currentTarget), verdict, run);
     };
-    const element = action(label, onclick, { class: kind });
-    return element;
+    return action(label, onclick, { class: kind });
   };
   if (setup.isReadOnly)
     [extra, ...settings.map(({ control }) => control)].forEach(

@@ -62,10 +62,7 @@ export function view({ signal }) {
         running !== brokers && "bad",
       ],
       ["Topics", known(latest?.topics)],
-      [
-        "Groups",
-        known(latest ? latest.groups - latest.internalGroups : undefined),
-      ],
+      ["Groups", known(latest ? latest.groups - latest.internalGroups : undefined)],
       ["Written", rate(latest?.chart.written.at(-1))],
       ["Under-replicated", known(behind), Boolean(behind) && "warning"],
       ["Offline partitions", known(offline), Boolean(offline) && "bad"],

@@ -50,12 +50,14 @@ export function exportRecords(search, columns) {
   const progress = h(
     "p",
     { class: "quiet" },
-    "Exact bytes are saved oldest first, and can be imported again.",
+    "Exact bytes are saved oldest first, and can be imported again. ",
+    "In CSV, a text that a spreadsheet would run as a formula gets an apostrophe before it.",
   );
   ask({
     title: "Export records",
     body: [fieldRow(field("Records", scope), field("File format", format)), progress],
     confirm: "Export",
+    canCancel: true,
     run: async (signal) => {
       const [isExact, extension] = [
         format.value === "ndjson",

@@ -114,6 +114,7 @@ export async function importRecords({ name, partitions }) {
       progress,
     ],
     confirm: "Import",
+    canCancel: true,
     run: async (signal) => {
       const lines = (left ??= await readLines(file.files?.[0]));
       const beyond = lines.find(({ record }) => (record.partition ?? 0) >= partitions.length);

@@ -8,6 +8,7 @@ import { field, fieldRow, input, select, showField } from "../ui/form.js";
 import { counted, words } from "../ui/format.js";
 import { action, badge, callout, card, emptyState, withCode } from "../ui/layout.js";
 import { live } from "../ui/live.js";
+import { whileBusy } from "../ui/running.js";
 import { Table } from "../ui/table.js";
 
 /** @param {string[]} names @returns {[string, string][]} */
@@ -131,23 +132,23 @@ function readersView() {
   });
   const result = h("div", { class: "stack", "aria-live": "polite" });
 
-  const onsubmit = async (/** @type {Event} */ event) => {
+  const list = async () => {
+    const { readers, notes } = await get(
+      `api/acls/readers?${new URLSearchParams({ topic: topic.value.trim() })}`,
+    );
+    const remarks = notes.map((/** @type {string} */ note) =>
+      callout("plain", withCode(explain(note))),
+    );
+    fill(result, table.element, ...remarks);
+    table.update(readers);
+  };
+  const submit = h("button", {}, "List readers");
+  const onsubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
-    try {
-      const { readers, notes } = await get(
-        `api/acls/readers?${new URLSearchParams({ topic: topic.value.trim() })}`,
-      );
-      const remarks = notes.map((/** @type {string} */ note) =>
-        callout("plain", withCode(explain(note))),
-      );
-      fill(result, table.element, ...remarks);
-      table.update(readers);
-    } catch (error) {
-      fill(result, callout("bad", explain(error)));
-    }
+    whileBusy(submit, result, list);
   };
 
-  const actions = h("div", { class: "actions" }, h("button", {}, "List readers"));
+  const actions = h("div", { class: "actions" }, submit);
   const form = h(
     "form",
     { class: "card-body", onsubmit },
@@ -165,29 +166,29 @@ function checkView() {
     onchange: () => showField(name, resource.value !== "CLUSTER"),
   });
   const verdict = h("div", { "aria-live": "polite" });
-  const onsubmit = async (/** @type {Event} */ event) => {
-    event.preventDefault();
+  const check = async () => {
     const question = {
       principal: principalOf(user.value),
       operation: operation.value,
       resourceType: resource.value,
-      name: name.disabled ? CLUSTER : name.value,
+      name: name.disabled ? CLUSTER : name.value.trim(),
     };
-    try {
-      const { isAllowed, reason, caveats } = await get(
-        `api/acls/check?${new URLSearchParams(question)}`,
-      );
-      fill(
-        verdict,
-        callout(
-          isAllowed ? "good" : "warning",
-          h("strong", {}, isAllowed ? "Allowed. " : "Denied. "),
-          withCode([reason, ...caveats].map(explain).join(" ")),
-        ),
-      );
-    } catch (error) {
-      fill(verdict, callout("bad", explain(error)));
-    }
+    const { isAllowed, reason, caveats } = await get(
+      `api/acls/check?${new URLSearchParams(question)}`,
+    );
+    fill(
+      verdict,
+      callout(
+        isAllowed ? "good" : "warning",
+        h("strong", {}, isAllowed ? "Allowed. " : "Denied. "),
+        withCode([reason, ...caveats].map(explain).join(" ")),
+      ),
+    );
+  };
+  const submit = h("button", {}, "Check");
+  const onsubmit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    whileBusy(submit, verdict, check);
   };
   const fields = fieldRow(
     field("User", user),
@@ -202,7 +203,7 @@ function checkView() {
       "form",
       { class: "card-body", onsubmit },
       fields,
-      h("div", { class: "actions" }, h("button", {}, "Check")),
+      h("div", { class: "actions" }, submit),
       verdict,
     ),
   );

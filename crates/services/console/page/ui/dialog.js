@@ -5,7 +5,8 @@ import { fill, h } from "./dom.js";
 import { field, input } from "./form.js";
 import { shell } from "./format.js";
 import { icon } from "./icons.js";
-import { badge, button, callout, withCode } from "./layout.js";
+import { badge, button } from "./layout.js";
+import { whileBusy } from "./running.js";
 
 /** The sampler has seen a change after this many milliseconds. */
 const SAMPLER_DELAY = 1200;
@@ -15,7 +16,10 @@ const SAMPLER_DELAY = 1200;
  * @property {string} title
  * @property {Content} body
  * @property {string} confirm The label of the button that does it.
- * @property {(signal: AbortSignal) => Promise<string>} run Returns what has happened. An error stays in the dialog.
+ * @property {(signal: AbortSignal, commit: () => void) => Promise<string>} run Returns what has happened. An error
+ *   stays in the dialog. If the dialog is closed too late, the work goes on, and a toast has its result.
+ * @property {boolean} [canCancel] Whether `run` stops when its signal is aborted. It calls `commit` before a step
+ *   that cannot be stopped, which throws if it was cancelled. Without this, it is too late from the start.
  * @property {() => string[] | null} [command] The arguments of `mainstem`.
  * @property {boolean} [isDestructive]
  * @property {string} [typed] A name that must be typed first.
@@ -23,14 +27,19 @@ const SAMPLER_DELAY = 1200;
  */
 
 /** @param {Request} request */
-export function ask({ title, body, confirm, run, command, isDestructive, typed, buttons }) {
-  const closing = new AbortController();
+export function ask(request) {
+  const { title, body, confirm, run, canCancel, command, isDestructive, typed, buttons } = request;
+  // A double click asks twice if the dialog has to load something first.
+  const open = [...document.querySelectorAll("dialog[open]")];
+  if (open.some((other) => other.ariaLabel === title)) return;
+
+  const cancelling = new AbortController();
   const problem = h("div");
   const commandLine = h("div");
   const name = input({ required: true });
   const submit = h("button", { class: isDestructive ? "danger solid" : "main" }, confirm);
   const cancel = button("Cancel", () => dialog.close());
-  let isBusy = false;
+  let isTooLate = false;
 
   const update = () => {
     submit.disabled = typed !== undefined && name.value !== typed;
@@ -46,29 +55,37 @@ export function ask({ title, body, confirm, run, command, isDestructive, typed, 
       text && h("p", { class: "command" }, h("span", {}, "In a terminal"), h("code", {}, text)),
     );
   };
-  const onsubmit = async (/** @type {Event} */ event) => {
-    event.preventDefault();
-    if (isBusy) return;
-    isBusy = true;
-    submit.setAttribute("aria-busy", "true");
-    fill(problem);
+  /** @param {boolean} value */
+  const setTooLate = (value) => {
+    isTooLate = value;
+    cancel.textContent = value ? "Close (too late to cancel)" : "Cancel";
+  };
+  const work = async () => {
+    setTooLate(!canCancel);
     try {
-      const outcome = await run(closing.signal);
+      const outcome = await run(cancelling.signal, () => {
+        cancelling.signal.throwIfAborted();
+        setTooLate(true);
+      });
       dialog.close();
       announce(outcome);
     } catch (error) {
-      const message = explain(error);
-      if (dialog.open)
-        fill(problem, callout("bad", withCode(message))).scrollIntoView({ block: "nearest" });
-      else if (error !== closing.signal.reason) toast(message, "warning");
+      if (dialog.open) throw error;
+      if (error !== cancelling.signal.reason) toast(explain(error), "warning");
+    } finally {
+      setTooLate(false);
     }
-    isBusy = false;
-    submit.removeAttribute("aria-busy");
+  };
+  const onsubmit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    whileBusy(submit, problem, work);
   };
   const onclose = () => {
-    closing.abort();
+    if (!isTooLate) cancelling.abort();
     dialog.remove();
   };
+  // The result of another button must not stand beside an older error.
+  const others = buttons && h("div", { class: "actions", onclick: () => fill(problem) }, buttons);
   const dialog = h(
     "dialog",
     { class: "ask", "aria-label": title, onclose },
@@ -84,7 +101,7 @@ export function ask({ title, body, confirm, run, command, isDestructive, typed, 
         problem,
         commandLine,
       ),
-      h("div", { class: "actions" }, buttons, cancel, submit),
+      h("div", { class: "actions" }, others, cancel, submit),
     ),
   );
   update();
