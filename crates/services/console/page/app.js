@@ -4,6 +4,7 @@ import { Failure, explain, get, setup } from "./api.js";
 import { clusterChoice } from "./clusters.js";
 import { loginPage, signOut } from "./login.js";
 import { address, startRouter } from "./router.js";
+import { toast } from "./ui/dialog.js";
 import { fill, h } from "./ui/dom.js";
 import { icon } from "./ui/icons.js";
 import { emptyState, page } from "./ui/layout.js";
@@ -172,7 +173,9 @@ function acceptDroppedFiles() {
     if (!takes(event)) return;
     event.preventDefault();
     const files = [...(event.dataTransfer?.files ?? [])];
-    (await import("./topics/load.js")).loadFiles(files);
+    const loader = await import("./topics/load.js").catch(() => null);
+    if (loader) loader.loadFiles(files);
+    else toast("The console's server does not answer. Reload, and drop the file again.", "warning");
   });
 }
 

@@ -93,6 +93,7 @@ export type Partition = {
 };
 export type Topic = {
   name: string;
+  id: string;
   isInternal: boolean;
   partitions: Partition[];
   size: Maybe;

@@ -42,7 +42,7 @@ export function deadLettersView(config, visit) {
     about,
     action("Replay", () => replayQueue(queue, connector), { class: "main" }),
   );
-  const draw = (/** @type {Topic} */ topic) => browser.setPartitions(topic.partitions.length);
+  const draw = (/** @type {Topic} */ topic) => browser.setTopic(topic);
   return live(
     visit.signal,
     url`api/topics/${queue}`,

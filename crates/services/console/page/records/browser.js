@@ -1,5 +1,9 @@
-/** The records of a topic: controls, the list, and what the search is doing. */
-/** @import { KafkaRecord, Visit } from "../types.js" */
+/**
+ * The records of a topic: controls, the list, and what the search is doing.
+ *
+ * It has no timer. The `live` view around it reports each successful refresh, and a failed search then tries again.
+ */
+/** @import { KafkaRecord, Topic, Visit } from "../types.js" */
 import { changes, explain } from "../api.js";
 import { remember } from "../router.js";
 import { copy } from "../ui/dialog.js";
@@ -21,8 +25,12 @@ export function recordBrowser(topic, { query, signal }, connector) {
   let wantsLive = query.get("live") !== "off";
   /** The address of a record opens it once. */
   let wantsOpen = query.has("open");
+  /** Says that the record of the address does not exist. */
+  let missing = "";
   /** @type {number | undefined} */
   let partitions;
+  /** Tells the topic from a later one with its name. @type {string | undefined} */
+  let topicId;
   let search = new Search(topic, {}, () => {});
 
   const body = h("tbody");
@@ -61,7 +69,7 @@ export function recordBrowser(topic, { query, signal }, connector) {
       class: "table records",
       "aria-label": "Records",
       onpointerleave: () => draw(),
-      onfocusout: () => setTimeout(draw),
+      onfocusout: () => setTimeout(() => draw()),
     },
     head,
     body,
@@ -100,7 +108,44 @@ export function recordBrowser(topic, { query, signal }, connector) {
     search.stop();
     search = new Search(topic, { ...controls.parameters(), ...(connector && { connector }) }, draw);
     rows = new Map();
+    missing = "";
     load();
+  };
+  const retry = () => {
+    const { failure, state, wasLive } = search;
+    if (state !== "idle" || !(failure?.isOutage || failure?.status === 404)) return;
+    if (!wasLive) load();
+    else if (wantsLive) follow();
+    else begin();
+  };
+  /** @param {number} count */
+  const setPartitions = (count) => {
+    controls.setPartitions(count);
+    // A live tail follows only the partitions that its search began with.
+    if (count > (partitions ?? count) && search.wasLive) begin();
+    else retry();
+    partitions = count;
+  };
+  /** Keeps the list true to a topic that was emptied, was created again, or has its leaders back. @param {Topic} latest */
+  const setTopic = (latest) => {
+    const isAnother = latest.id !== (topicId ?? latest.id);
+    const isWholeAgain = search.warning && latest.partitions.every(({ leader }) => leader !== null);
+    const hasLost = search.dropDeleted(latest.partitions);
+    topicId = latest.id;
+
+    if (isAnother || isWholeAgain || (hasLost && search.records.length === 0)) begin();
+    else if (hasLost) draw(true);
+    setPartitions(latest.partitions.length);
+  };
+  const openLinked = () => {
+    wantsOpen = false;
+    remember({ open: "" });
+
+    const { from, at } = search.parameters;
+    const [first] = search.records;
+    if (from === "offset" && first?.offset !== at)
+      missing = `there is no record at offset ${at}; it may have been deleted or compacted`;
+    else rows.get(first)?.toggle();
   };
   const toggleLive = () => {
     wantsLive = !wantsLive;
@@ -117,8 +162,9 @@ export function recordBrowser(topic, { query, signal }, connector) {
     ((body.matches(":hover") && matchMedia("(hover)").matches) ||
       body.querySelector(':focus-visible, [aria-expanded="true"]') !== null);
 
-  function draw() {
-    const held = isHeld();
+  /** @param {boolean} [isForced] Changes the rows even while somebody reads them. */
+  function draw(isForced = false) {
+    const held = !isForced && isHeld();
     if (!held && !letter) {
       letter = search.records.find((record) => record.deadLetter);
       if (letter) drawColumns();
@@ -136,11 +182,7 @@ export function recordBrowser(topic, { query, signal }, connector) {
         [...rows.values()].flatMap((row) => row.elements),
       );
     }
-    if (wantsOpen && rows.size > 0) {
-      wantsOpen = false;
-      remember({ open: "" });
-      rows.get(search.records[0])?.toggle();
-    }
+    if (wantsOpen && (rows.size > 0 || search.cursor === "")) openLinked();
     if (!held)
       table.classList.toggle(
         "short-keys",
@@ -152,8 +194,9 @@ export function recordBrowser(topic, { query, signal }, connector) {
     progress.value = search.done;
     liveButton.hidden = !canFollow();
     liveButton.ariaPressed = String(wantsLive);
+    liveButton.classList.toggle("live", !search.failure);
     fill(status, summary(search, held));
-    fill(notices, noticesOf(search));
+    fill(notices, noticesOf(search, missing));
     if (rows.size === 0 && search.cursor === "") fill(footer, nothingFound(search));
     else if (search.hasDropped)
       fill(
@@ -192,13 +235,8 @@ export function recordBrowser(topic, { query, signal }, connector) {
   const bar = h("div", { class: "bar state-bar" }, status, progress, buttons);
   return {
     element: h("div", { class: "card" }, controls.element, bar, notices, scroller, footer),
-    /** @param {number} count */
-    setPartitions(count) {
-      controls.setPartitions(count);
-      // A live tail follows only the partitions that its search began with.
-      if (count > (partitions ?? count) && search.state === "live") begin();
-      partitions = count;
-    },
+    setPartitions,
+    setTopic,
     firstRecord: () => search.records.at(0),
   };
 }
@@ -222,16 +260,18 @@ function summary(search, isHeld) {
     .join(" · ");
 }
 
-/** @param {Search} search */
-function noticesOf({ failure, warning, notes, state }) {
+/** @param {Search} search @param {string} missing */
+function noticesOf({ failure, warning, notes }, missing) {
   return [
     failure &&
       callout(
         "bad",
         withCode(explain(failure)),
-        state === "live" && " The list continues when the cluster is back.",
+        failure.isOutage && " The list continues when the cluster is back.",
       ),
-    [warning, ...notes].filter(Boolean).map((note) => callout("warning", withCode(explain(note)))),
+    [missing, warning, ...notes]
+      .filter(Boolean)
+      .map((note) => callout("warning", withCode(explain(note)))),
   ];
 }
 

@@ -1,11 +1,10 @@
 /** Finds the records of a topic page by page, and follows it. It draws nothing. */
-/** @import { KafkaRecord, Progress, RecordEvent } from "../types.js" */
+/** @import { KafkaRecord, Partition, Progress, RecordEvent } from "../types.js" */
 import { Failure, lines, url } from "../api.js";
 
 const PAGE = 50;
 /** A live tail drops the oldest records beyond this. */
 const MAX_LIVE_RECORDS = 500;
-const RETRY_MS = 2000;
 
 /** @param {string} topic @param {Record<string, string>} parameters @param {AbortSignal} signal @returns {AsyncGenerator<RecordEvent>} */
 export async function* events(topic, parameters, signal) {
@@ -48,6 +47,10 @@ export class Search {
   warning = "";
   /** @type {Failure | undefined} */
   failure;
+  /** Whether the latest request was that of a live tail. */
+  wasLive = false;
+  /** The part of `scanned` that lies before the cursor. The rest is read again after a break. */
+  #settled = 0;
   #tail = "";
   /** The offsets that open transactions held back at the start, written as a cursor. */
   #held = "";
@@ -71,6 +74,7 @@ export class Search {
   stop() {
     this.#abort.abort();
     this.state = "idle";
+    this.scanned = this.#settled;
     this.#onchange();
   }
 
@@ -94,24 +98,30 @@ export class Search {
     return !this.failure;
   }
 
-  /** Adds new records at the top until it is stopped. After an outage, it continues where it was. */
+  /** Adds new records at the top until it is stopped or fails. The next call continues where it was. */
   async follow() {
     if (!this.#tail) return;
     const signal = this.#begin("live");
-    while (!signal.aborted) {
-      await this.#read(
-        { ...this.parameters, from: "live", cursor: this.#tail },
-        signal,
-        (records, cursor) => {
-          const limit = Math.max(MAX_LIVE_RECORDS, this.records.length);
-          this.hasDropped ||= records.length + this.records.length > limit;
-          this.records = [...records, ...this.records].slice(0, limit);
-          this.#tail = cursor;
-        },
-      );
-      if (this.failure && !this.failure.isOutage) return this.stop();
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-    }
+    const parameters = { ...this.parameters, from: "live", cursor: this.#tail };
+    await this.#read(parameters, signal, (records, cursor) => {
+      const limit = Math.max(MAX_LIVE_RECORDS, this.records.length);
+      this.hasDropped ||= records.length + this.records.length > limit;
+      this.records = [...records, ...this.records].slice(0, limit);
+      this.#tail = cursor;
+    });
+    if (!signal.aborted) this.stop();
+  }
+
+  /** Removes the records that the topic no longer has. Returns whether there were any. @param {Partition[]} partitions */
+  dropDeleted(partitions) {
+    const starts = new Map(partitions.map(({ index, start }) => [index, BigInt(start ?? 0)]));
+    const kept = this.records.filter(
+      ({ partition, offset }) => BigInt(offset) >= (starts.get(partition) ?? 0n),
+    );
+    if (kept.length === this.records.length) return false;
+
+    this.records = kept;
+    return true;
   }
 
   /** Returns a record with all its bytes. @param {KafkaRecord} record @param {AbortSignal} signal */
@@ -139,6 +149,7 @@ export class Search {
     this.#abort.abort();
     this.#abort = new AbortController();
     this.state = state;
+    this.wasLive = state === "live";
     this.failure = undefined;
     this.#onchange();
     return this.#abort.signal;
@@ -149,7 +160,8 @@ export class Search {
    * @param {Record<string, string>} parameters @param {AbortSignal} signal @param {(records: KafkaRecord[], cursor: string) => void} take
    */
   async #read(parameters, signal, take) {
-    const before = { scanned: this.scanned, omitted: this.omitted };
+    const before = { scanned: this.#settled, omitted: this.omitted };
+    let isAtCursor = false;
     /** @type {KafkaRecord[]} */
     const records = [];
     try {
@@ -165,6 +177,8 @@ export class Search {
         if (record) records.push(record);
         if (cursor !== undefined) take(records.splice(0), cursor);
         if (progress) this.#note(progress, before, parameters.from === "live");
+        if (progress && isAtCursor) this.#settled = this.scanned;
+        isAtCursor = cursor !== undefined;
       }
     } catch (error) {
       if (signal.aborted) return;

@@ -214,5 +214,5 @@ function tabView(tab, name, visit, grow) {
   if (tab === "Settings")
     return { element: configsView(visit, url`api/topics/${name}/configs`, name) };
   const browser = recordBrowser(name, visit);
-  return { ...browser, update: (topic) => browser.setPartitions(topic.partitions.length) };
+  return { ...browser, update: browser.setTopic };
 }
