@@ -104,9 +104,9 @@ test("lists name the relation, and fold its internal topics and groups away", as
   await look("relations-topics");
 
   await ui.follow("Groups");
-  await page.getByLabel("Show the groups of views").waitFor();
+  await page.getByLabel("Show internal groups").waitFor();
   await look("relations-groups");
-  await page.getByLabel("Show the groups of views").check();
+  await page.getByLabel("Show internal groups").check();
   await ui.enter(
     page
       .getByRole("cell", { name: /^public.prices ?Materialized view/ })

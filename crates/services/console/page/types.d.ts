@@ -178,6 +178,7 @@ export type ReplayReport = {
 export type GroupSummary = { id: string; state: string | null; members: Maybe; pace: Pace };
 export type GroupRow = GroupSummary & {
   type: string | null;
+  isInternal: boolean;
   protocol: string;
   topics: { name: string; pace: Pace }[];
 };
@@ -218,6 +219,7 @@ export type NewOffset = {
   current: string | null;
   offset: string;
   note: string | null;
+  isTimeAfterLog: boolean;
 };
 
 export type LogDir = {

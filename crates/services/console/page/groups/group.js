@@ -9,7 +9,7 @@ import { address, go } from "../router.js";
 import { activityCharts } from "../ui/chart.js";
 import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
-import { UNKNOWN, count, counted, duration, rate, words } from "../ui/format.js";
+import { count, counted, duration, rate, words } from "../ui/format.js";
 import { action, callout, emptyState, figures, link, page, stateTone, tabs } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table, numberColumn } from "../ui/table.js";
@@ -25,11 +25,11 @@ const POSITIONS = [
     value: ({ offset }) => offset,
     cell: ({ topic, partition, offset }) =>
       offset === null
-        ? UNKNOWN
+        ? "No commit"
         : link(["topics", topic], { from: "offset", at: offset, partition }, offset),
-    kind: "number minor",
+    kind: "number",
   },
-  { title: "Log end offset", value: ({ end }) => end, kind: "number minor" },
+  { title: "Log end offset", value: ({ end }) => end, kind: "number" },
   numberColumn("Lag", ({ lag }) => lag),
   numberColumn("Behind by", ({ lagMs }) => lagMs, duration, "minor"),
   { title: "Client", value: ({ owners }) => owners.join(", ") || null, kind: "minor wraps" },
@@ -80,13 +80,14 @@ export function groupView({ names: [id], query, signal }) {
   let latest;
   const draw = (/** @type {Group} */ group) => {
     latest = group;
-    const committed = group.partitions.filter(({ offset }) => offset !== null);
+    // A partition that never had a record has no lag, whether or not the group has committed.
+    const relevant = group.partitions.filter(({ lag, end }) => lag !== null || end !== "0");
     const total = (
       /** @type {"lag" | "lagMs"} */ key,
       /** @type {(a: number, b: number) => number} */ combine,
     ) =>
-      committed.length > 0 && committed.every((it) => it[key] !== null)
-        ? committed.reduce((sum, it) => combine(sum, it[key] ?? 0), 0)
+      relevant.length > 0 && relevant.every((it) => it[key] !== null)
+        ? relevant.reduce((sum, it) => combine(sum, it[key] ?? 0), 0)
         : null;
     const [lag, lagMs] = [total("lag", (a, b) => a + b), total("lagMs", Math.max)];
     numbers.update([
@@ -97,9 +98,7 @@ export function groupView({ names: [id], query, signal }) {
       ["Behind by", duration(lagMs)],
       ["Catches up", outlook({ ...group.pace, lag, lagMs })],
     ]);
-    const deleted = group.partitions.reduce((sum, it) => sum + (it.deleted ?? 0), 0);
-    const loss = `The lag includes ${counted(deleted, "record")} that the topic no longer has, so the group will never read them.`;
-    fill(notice, deleted > 0 && callout("warning", loss));
+    fill(notice, caveats(group.partitions));
     charts.update(group.chart);
     positions.update(group.partitions);
     members.update(group.members);
@@ -142,15 +141,29 @@ export function groupView({ names: [id], query, signal }) {
   );
 }
 
+/** Says which part of the lag the group may never read. @param {Position[]} partitions */
+function caveats(partitions) {
+  const deleted = partitions.reduce((sum, it) => sum + (it.deleted ?? 0), 0);
+  const uncommitted = partitions.filter(({ offset, lag }) => offset === null && lag);
+  const texts = [
+    deleted > 0 &&
+      `The lag includes ${counted(deleted, "record")} that the topic no longer has, so the group will never read them.`,
+    uncommitted.length > 0 &&
+      `The lag includes all records of ${counted(uncommitted.length, "partition")} without a commit. A consumer with auto.offset.reset=latest skips them.`,
+  ].filter(Boolean);
+  return texts.length > 0 && callout("warning", texts.join(" "));
+}
+
 /** @param {Group} group */
 function deleteGroup({ id, partitions, members }) {
+  const committed = partitions.filter(({ offset }) => offset !== null);
   ask({
     title: `Delete ${id}`,
     body: [
       h(
         "p",
         {},
-        `This deletes the group and its offsets in ${counted(partitions.length, "partition")}. Its consumers will start as those of a new group do.`,
+        `This deletes the group and its offsets in ${counted(committed.length, "partition")}. Its consumers will start as those of a new group do.`,
       ),
       members.length > 0 &&
         callout(

@@ -1,8 +1,8 @@
 /** The list of groups. */
 /** @import { GroupRow, Groups, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
-import { explain, setup } from "../api.js";
-import { Directory, isViewGroup } from "../relations/directory.js";
+import { explain } from "../api.js";
+import { Directory } from "../relations/directory.js";
 import { watchNames } from "../relations/load.js";
 import { remember } from "../router.js";
 import { fill, h } from "../ui/dom.js";
@@ -36,11 +36,10 @@ const TOPICS = {
   kind: "minor",
 };
 
-/** Without SQL, this list is the only place that shows the lag of views. @param {GroupRow} group @param {Directory} directory */
+/** @param {GroupRow} group @param {Directory} directory */
 function named(group, directory) {
   return {
     ...group,
-    isInternal: setup.hasSql && isViewGroup(group.id),
     owners: directory.ofGroup(group.id),
     internalTopics: group.topics
       .map(({ name }) => name)
@@ -74,13 +73,16 @@ export function view(visit) {
       .map((group) => named(group, directory))
       .filter((group) => internal.control.checked || !group.isInternal);
     const known = (/** @type {number} */ value) => (sampling.time === null ? null : value);
+    // The lag of a group is unknown while one of its partitions has no leader.
+    const isPartial = groups.some(({ topics, pace }) => topics.length > 0 && pace.lag === null);
+    const total = known(groups.reduce((sum, { pace }) => sum + Math.max(0, pace.lag ?? 0), 0));
     numbers.update([
       ["Groups", count(groups.length)],
       [
         "With members",
         count(groups.filter(({ state }) => state !== "Empty" && state !== "Dead").length),
       ],
-      ["Total lag", count(known(groups.reduce((sum, { pace }) => sum + (pace.lag ?? 0), 0)))],
+      ["Total lag", isPartial && total !== null ? `At least ${count(total)}` : count(total)],
       [
         "Furthest behind",
         duration(known(groups.reduce((most, { pace }) => Math.max(most, pace.lagMs ?? 0), 0))),
@@ -93,13 +95,13 @@ export function view(visit) {
     remember({ internal: internal.control.checked ? "true" : "" });
     draw();
   };
-  const internal = checkbox("Show the groups of views", {
+  const internal = checkbox("Show internal groups", {
     checked: visit.query.has("internal"),
     onchange,
   });
   const receive = (/** @type {Groups} */ groups) => {
     latest = groups;
-    internal.element.hidden = !setup.hasSql || !groups.groups.some(({ id }) => isViewGroup(id));
+    internal.element.hidden = !groups.groups.some(({ isInternal }) => isInternal);
     draw();
   };
   watchNames(visit.signal, (names) => {

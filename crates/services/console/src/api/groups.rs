@@ -28,10 +28,12 @@ pub(super) struct Group {
 }
 
 /// Whether the group belongs to a view, or elects the leader of registries or Connect workers.
-pub(super) fn is_internal(group: &GroupListing) -> bool {
+pub(super) fn is_internal(access: &Access, group: &GroupListing) -> bool {
     let id = &group.group_id;
     let is_of_view = id.starts_with("_confluent-ksql-") && id.contains("query_view.");
-    is_of_view || matches!(group.protocol_type.as_str(), "sr" | "connect")
+    // Without SQL, the list of groups is the only place that shows the lag of views.
+    let has_sql = access.console.settings.sql.is_some();
+    (is_of_view && has_sql) || matches!(group.protocol_type.as_str(), "sr" | "connect")
 }
 
 pub(super) async fn list(access: Access) -> Reply {
@@ -44,7 +46,7 @@ pub(super) async fn list(access: Access) -> Reply {
         json!({
             "id": reading.group.group_id,
             "type": reading.group.group_type.map(GroupType::word),
-            "isInternal": is_internal(reading.group),
+            "isInternal": is_internal(&access, reading.group),
             "protocol": reading.group.protocol_type,
             "state": reading.group.state.map(GroupState::word),
             "members": reading.members,

@@ -88,7 +88,7 @@ pub(super) async fn overview(access: Access) -> Reply {
         "brokers": metadata.brokers.len(),
         "topics": topics.len(),
         "groups": visible.groups.len(),
-        "internalGroups": visible.groups.iter().filter(|it| super::groups::is_internal(it)).count(),
+        "internalGroups": visible.groups.iter().filter(|it| super::groups::is_internal(&access, it)).count(),
         "underReplicated": partitions().filter(|it| it.isr.len() < it.replicas.len()).count(),
         "offline": partitions().filter(|it| it.leader.is_none()).count(),
         "hasDemo": visible.topic_names.contains("demo_orders"),
