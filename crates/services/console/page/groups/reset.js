@@ -80,6 +80,16 @@ function previewTable(offsets, onedit) {
   );
 }
 
+/** A time that is too late, such as 9 PM for 9 AM, skips the whole backlog. @param {NewOffset[]} offsets @param {string} ms */
+function lateNotice(offsets, ms) {
+  const late = offsets.filter(({ isTimeAfterLog }) => isTimeAfterLog);
+  if (late.length === 0) return [];
+
+  const scope = `${late.length} of ${counted(offsets.length, "partition")}`;
+  const text = `No record is as late as ${time(ms).slice(0, 19)} in ${scope}. There, the group moves to the end.`;
+  return [callout("warning", text)];
+}
+
 /** @param {Group} group */
 export function resetOffsets({ id, partitions }) {
   const names = [...new Set(partitions.map(({ topic }) => topic))];
@@ -98,7 +108,7 @@ export function resetOffsets({ id, partitions }) {
   });
   const offset = input({ value: "0", pattern: "\\d+", required: true });
   const shift = input({ value: "-100", pattern: "-?\\d+", required: true });
-  const preview = h("div", { "aria-live": "polite" });
+  const preview = h("div", { class: "stack", "aria-live": "polite" });
   /** `null` while the preview does not belong to the fields. @type {NewOffset[] | null} */
   let planned = null;
   let [latest, isEdited] = [0, false];
@@ -122,7 +132,10 @@ export function resetOffsets({ id, partitions }) {
         value: value(),
       });
       if (attempt === latest)
-        preview.replaceChildren(previewTable((planned = offsets), () => (isEdited = true)));
+        preview.replaceChildren(
+          ...lateNotice(offsets, value()),
+          previewTable((planned = offsets), () => (isEdited = true)),
+        );
     } catch (error) {
       const isInUse = error instanceof Failure && error.kind === "group_in_use";
       const advice =
