@@ -52,6 +52,7 @@ export function registerSchema(latest) {
     autofocus: latest !== undefined,
     oninput: () => fill(verdict),
   });
+  const name = () => latest?.subject ?? subject.value.trim();
   const schema = () => ({
     schemaType: format.value,
     schema: text.value,
@@ -63,7 +64,7 @@ export function registerSchema(latest) {
     try {
       const { is_compatible, messages = [] } = await send(
         "POST",
-        url`registry/compatibility/subjects/${subject.value}/versions?verbose=true`,
+        url`registry/compatibility/subjects/${name()}/versions?verbose=true`,
         schema(),
       );
       const reasons = /** @type {string[]} */ (messages)
@@ -102,10 +103,10 @@ export function registerSchema(latest) {
     run: async () => {
       const { id } = await send(
         "POST",
-        url`registry/subjects/${subject.value}/versions`,
+        url`registry/subjects/${name()}/versions`,
         schema(),
       ).catch(shortened);
-      go(address(["schemas", subject.value]));
+      go(address(["schemas", name()]));
       return `The schema has the id ${id}.`;
     },
   });

@@ -5,7 +5,7 @@ import { explain, get, send } from "../api.js";
 import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { field, fieldRow, input, select, showField } from "../ui/form.js";
-import { counted, words } from "../ui/format.js";
+import { counted, visibleName, words } from "../ui/format.js";
 import { action, badge, callout, card, emptyState, withCode } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { whileBusy } from "../ui/running.js";
@@ -30,22 +30,22 @@ const RESOURCES = choices(["TOPIC", "GROUP", "CLUSTER", "TRANSACTIONAL_ID"]);
 const CLUSTER = "kafka-cluster";
 
 /** @param {string} text */
-const principalOf = (text) => (text.includes(":") ? text.trim() : `User:${text.trim()}`);
+const principalOf = (text) => (text.includes(":") ? text.trim().replace(/\s*:\s*/, ":") : `User:${text.trim()}`);
 
 /** @param {Acl} acl */
 function resourceOf({ resourceType, patternType, name }) {
   if (resourceType === "CLUSTER") return "Cluster";
   if (patternType === "PREFIXED")
-    return `Each ${words(resourceType).toLowerCase()} that begins with ${name}`;
+    return `Each ${words(resourceType).toLowerCase()} that begins with ${visibleName(name)}`;
   return name === "*"
     ? `Each ${words(resourceType).toLowerCase()}`
-    : `${words(resourceType)} ${name}`;
+    : `${words(resourceType)} ${visibleName(name)}`;
 }
 
 /** @param {Acl} acl */
 function sentence(acl) {
-  const host = acl.host === "*" ? "" : `, from ${acl.host}`;
-  return `${words(acl.permission)} ${acl.principal} to ${words(acl.operation).toLowerCase().replace(/^all$/, "do anything")}: ${resourceOf(acl)}${host}`;
+  const host = acl.host === "*" ? "" : `, from ${visibleName(acl.host)}`;
+  return `${words(acl.permission)} ${visibleName(acl.principal)} to ${words(acl.operation).toLowerCase().replace(/^all$/, "do anything")}: ${resourceOf(acl)}${host}`;
 }
 
 /** @type {Column<Acl>[]} */
@@ -53,7 +53,7 @@ const COLUMNS = [
   {
     title: "Principal",
     value: ({ principal }) => principal,
-    cell: ({ principal }) => h("span", { class: "name" }, principal),
+    cell: ({ principal }) => h("span", { class: "name" }, visibleName(principal)),
   },
   {
     title: "Permission",
@@ -62,7 +62,7 @@ const COLUMNS = [
   },
   { title: "Operation", value: ({ operation }) => words(operation) },
   { title: "Resource", value: resourceOf },
-  { title: "Host", value: ({ host }) => (host === "*" ? "Any" : host), kind: "minor" },
+  { title: "Host", value: ({ host }) => (host === "*" ? "Any" : visibleName(host)), kind: "minor" },
   {
     title: "Actions",
     cell: (acl) =>
@@ -222,13 +222,14 @@ function createAcls() {
   const host = input({ value: "*", required: true });
   const preview = h("div");
 
-  /** @param {string} operation @param {string} resourceType @param {string} pattern @returns {Acl} */
-  const acl = (operation, resourceType, pattern) => {
+  /** @param {string} operation @param {string} resourceType @param {string} typed @returns {Acl} */
+  const acl = (operation, resourceType, typed) => {
+    const pattern = typed.trim();
     const isPrefix = pattern.length > 1 && pattern.endsWith("*");
     return {
       permission: permission.disabled ? "ALLOW" : permission.value,
       principal: principalOf(user.value),
-      host: host.disabled ? "*" : host.value,
+      host: host.disabled ? "*" : host.value.trim(),
       operation,
       resourceType,
       patternType: isPrefix ? "PREFIXED" : "LITERAL",

@@ -5,7 +5,7 @@ import { send } from "../api.js";
 import { ask } from "../ui/dialog.js";
 import { h } from "../ui/dom.js";
 import { field, fieldRow, input, select, showField } from "../ui/form.js";
-import { bytes, rate } from "../ui/format.js";
+import { bytes, rate, visibleName } from "../ui/format.js";
 import { action, badge, emptyState } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table } from "../ui/table.js";
@@ -37,7 +37,7 @@ const LIMITS = {
 /** @param {Quota} quota */
 function nameOf({ entity }) {
   return Object.entries(entity)
-    .map(([kind, name]) => `${ENTITIES[kind] ?? kind} ${name ?? "(default)"}`)
+    .map(([kind, name]) => `${ENTITIES[kind] ?? kind} ${visibleName(name ?? "(default)")}`)
     .join(", ");
 }
 
@@ -98,7 +98,7 @@ export function quotasTab({ query, signal }) {
 function setQuota(quota) {
   const kind = select(Object.entries(ENTITIES), null, { onchange: () => adapt() });
   const name = input({ placeholder: "Empty for the default" });
-  const entity = () => quota?.entity ?? { [kind.value]: name.value || null };
+  const entity = () => quota?.entity ?? { [kind.value]: name.value.trim() || null };
   const limits = Object.entries(LIMITS).map(([key, { name, unit }]) => {
     const control = input({
       type: "number",

@@ -81,16 +81,17 @@ function createUser(users) {
       ),
     ],
     confirm: "Create user",
-    command: () => ["user", "create", name.value || "NAME"],
+    command: () => ["user", "create", name.value.trim() || "NAME"],
     run: async () => {
-      if (users.some((user) => user.name === name.value))
-        throw new Error(`user ${name.value} exists already`);
+      const trimmed = name.value.trim();
+      if (users.some((user) => user.name === trimmed))
+        throw new Error(`user ${trimmed} exists already`);
       await send("POST", "api/users", {
-        name: name.value,
+        name: trimmed,
         password: password.value,
         mechanisms: MECHANISMS,
       });
-      return `User ${name.value} was created.`;
+      return `User ${trimmed} was created.`;
     },
   });
 }

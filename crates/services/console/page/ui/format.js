@@ -108,6 +108,11 @@ export function words(name) {
   return lower.charAt(0).toUpperCase() + lower.slice(1);
 }
 
+/** Shows the spaces at the ends of a name, which make it another name. @param {string} name */
+export function visibleName(name) {
+  return name.replace(/^\s+|\s+$/g, (spaces) => "␣".repeat(spaces.length));
+}
+
 /** Joins words to a command line for a POSIX shell. @param {string[]} parts */
 export function shell(parts) {
   return parts

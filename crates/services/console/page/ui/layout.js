@@ -3,7 +3,7 @@
 import { setup } from "../api.js";
 import { address } from "../router.js";
 import { fill, h } from "./dom.js";
-import { words } from "./format.js";
+import { visibleName, words } from "./format.js";
 import { icon } from "./icons.js";
 
 /** @typedef {"good" | "warning" | "bad" | "plain"} Tone */
@@ -14,7 +14,7 @@ import { icon } from "./icons.js";
  */
 export function page([title, parent], actions, ...content) {
   const up = parent && h("a", { class: "up", href: address([parent[1]]) }, parent[0]);
-  const path = h("div", { class: "path" }, up, h("h1", {}, title));
+  const path = h("div", { class: "path" }, up, h("h1", {}, visibleName(title)));
   return h(
     "main",
     { class: "view" },
@@ -35,7 +35,7 @@ export function action(...parts) {
 
 /** @param {string[]} parts @param {Record<string, string | number>} [parameters] */
 export function link(parts, parameters, text = parts.at(-1)) {
-  return h("a", { class: "name", href: address(parts, parameters) }, text || "(empty)");
+  return h("a", { class: "name", href: address(parts, parameters) }, visibleName(text || "(empty)"));
 }
 
 /** @param {string} text @param {Tone} [tone] */
