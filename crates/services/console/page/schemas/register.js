@@ -1,6 +1,6 @@
 /** The dialog that checks and registers a schema. */
 /** @import { SchemaVersion } from "../types.js" */
-import { Failure, explain, send, url } from "../api.js";
+import { Failure, explain, get, send, url } from "../api.js";
 import { address, go } from "../router.js";
 import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
@@ -34,6 +34,26 @@ function shortened(error) {
   throw new Error(
     ["the schema is not compatible", ...reasons.filter(Boolean)].map(explain).join(" "),
   );
+}
+
+/** Returns the versions of a subject, which need not exist. @param {string} subject @returns {Promise<number[]>} */
+async function versionsOf(subject) {
+  const subjects = await get(url`registry/subjects?subjectPrefix=${subject}`);
+  return subjects.includes(subject) ? get(url`registry/subjects/${subject}/versions`) : [];
+}
+
+/**
+ * Fails if a registration has added no version. A registry answers a known schema with its id, as if it were new.
+ * @param {string} subject @param {number} id @param {number[]} earlier The versions before the registration.
+ */
+async function requireNewVersion(subject, id, earlier) {
+  if (earlier.length === 0) return;
+
+  /** @type {{ subject: string, version: number }[]} */
+  const uses = await get(url`registry/schemas/ids/${id}/versions`).catch(() => []);
+  const known = uses.find((use) => use.subject === subject && earlier.includes(use.version));
+  if (known)
+    throw new Error(`this schema is version ${known.version} already, so no version was added`);
 }
 
 /** @param {SchemaVersion} [latest] The version that the new one begins as. */
@@ -101,11 +121,13 @@ export function registerSchema(latest) {
     confirm: "Register",
     buttons: button("Check compatibility", check),
     run: async () => {
-      const { id } = await send(
-        "POST",
-        url`registry/subjects/${name()}/versions`,
-        schema(),
-      ).catch(shortened);
+      fill(verdict);
+      // Writing a subject needs no right to read it.
+      const earlier = await versionsOf(name()).catch(() => []);
+      const { id } = await send("POST", url`registry/subjects/${name()}/versions`, schema()).catch(
+        shortened,
+      );
+      await requireNewVersion(name(), id, earlier);
       go(address(["schemas", name()]));
       return `The schema has the id ${id}.`;
     },
