@@ -24,7 +24,7 @@ const FILES: &[(&str, &str)] = files! {
         "groups/view.js" "health.js" "login.js" "overview/demo.js" "overview/demo-statements.js" "overview/view.js" "records/browser.js" "records/controls.js"
         "records/export.js" "records/lines.js" "records/produce.js" "records/row.js" "records/search.js"
         "clusters.js" "connectors/format.js" "connectors/plugins.js" "records/bytes.js" "records/columns.js"
-        "records/fields.js" "records/form.js" "records/import.js" "records/placement.js" "records/replay.js"
+        "records/fields.js" "records/form.js" "records/import.js" "records/placement.js" "records/replay.js" "records/template.js"
         "router.js" "schemas/diff.js" "schemas/register.js" "schemas/subject.js" "schemas/view.js"
         "security/acls.js" "security/audit.js" "security/quotas.js" "security/users.js" "security/view.js" "sql.js"
         "styles/frame.css" "styles/parts.css" "styles/views.css" "topics/actions.js" "topics/configs.js"

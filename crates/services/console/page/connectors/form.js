@@ -100,6 +100,7 @@ function form(cluster, plugin, own, config, isNew) {
   const extra = textArea(lines.map((pair) => pair.join("=")).join("\n"), {
     placeholder: "transforms.route.type=org.apache.kafka.connect.transforms.RegexRouter",
   });
+  const extraMistake = h("span", { class: "mistake below" });
   const more = h(
     "details",
     { class: "fold" },
@@ -146,6 +147,12 @@ function form(cluster, plugin, own, config, isNew) {
       fill(mistake, withCode(mistakes.get(name) ?? ""));
       control.ariaInvalid = String(mistakes.has(name));
     }
+    // Those of transformations and converters have no field of their own.
+    const rest = [...mistakes].filter(([name]) => !settings.some((it) => it.name === name));
+    fill(extraMistake, withCode(rest.map(([name, text]) => `\`${name}\`: ${text}`).join(" ")));
+    extra.ariaInvalid = String(rest.length > 0);
+    if (rest.length > 0) extra.focus();
+
     more.open ||= others.some(({ name }) => mistakes.has(name));
     settings.find(({ name }) => mistakes.has(name))?.control.focus();
     const listed = Array.from(mistakes, ([name, text]) =>
@@ -199,11 +206,10 @@ function form(cluster, plugin, own, config, isNew) {
       asksForFormat && formatChoice(set),
     ),
     others.length > 0 && more,
-    field(
-      "Other settings",
-      extra,
+    field("Other settings", extra, [
+      extraMistake,
       "Those of converters and transformations, one name=value on each line.",
-    ),
+    ]),
     verdict,
     h(
       "div",

@@ -7,6 +7,7 @@ import { pairs } from "../ui/format.js";
 import { pretty } from "../ui/json.js";
 import { callout } from "../ui/layout.js";
 import { exactCopy, storedText } from "./bytes.js";
+import { templateOf } from "./template.js";
 
 /** @typedef {[name: string, label: string]} Encoding */
 
@@ -34,6 +35,13 @@ export async function formatsOf(topic) {
     return encodings;
   });
   return { key, value };
+}
+
+/** Returns an example of the values of a topic with an Avro schema, or else "". @param {string} topic */
+async function valueTemplate(topic) {
+  const latest = await get(url`registry/subjects/${topic}-value/versions/latest`).catch(() => null);
+  if (!latest || (latest.schemaType ?? "AVRO") !== "AVRO") return "";
+  return JSON.stringify(templateOf(JSON.parse(latest.schema)), null, 2);
 }
 
 /** Returns the encoding and the text from which a field is written again. @param {Field | null} field */
@@ -91,6 +99,8 @@ function part(name, ofSchemas, original) {
         example.schemaId !== null || ["protobuf", "connect-json"].includes(example.format);
       if (hasSchema && !example.isCut && !example.isMasked) text.value = editable(example)[1];
     },
+    /** @param {string} template */
+    begin: (template) => (text.value = template),
     read() {
       if (isCopy()) return exactCopy(original ?? null);
       if (format.value === "null" || (isOptional && !text.value)) return null;
@@ -109,6 +119,7 @@ export async function recordForm(topic, original, newest) {
     part("Key", formats.key, original?.key),
     part("Value", formats.value, original?.value),
   ];
+  if (!original && formats.value[0]?.[0] === "schema") value.begin(await valueTemplate(topic));
   if (!original && newest?.value) value.suggest(newest.value);
   const all = original?.headers ?? [];
   const lines = all.filter(

@@ -19,7 +19,7 @@ export async function produceRecord(topic, original, newest) {
   ]);
   // Clients hash keys differently, so only the original knows where its key belongs.
   const inherited = () => (original && form.keepsKey() ? original.partition : null);
-  const partition = input({ type: "number", min: 0 });
+  const partition = input({ type: "number", min: 0, max: 2 ** 31 - 1 });
   const advice = warning ? placementAdvice(topic, warning, partition) : null;
   const oninput = () => {
     partition.placeholder =

@@ -30,7 +30,8 @@ const RESOURCES = choices(["TOPIC", "GROUP", "CLUSTER", "TRANSACTIONAL_ID"]);
 const CLUSTER = "kafka-cluster";
 
 /** @param {string} text */
-const principalOf = (text) => (text.includes(":") ? text.trim().replace(/\s*:\s*/, ":") : `User:${text.trim()}`);
+const principalOf = (text) =>
+  text.includes(":") ? text.trim().replace(/\s*:\s*/, ":") : `User:${text.trim()}`;
 
 /** @param {Acl} acl */
 function resourceOf({ resourceType, patternType, name }) {

@@ -8,6 +8,10 @@ import { field, fieldRow, input, select, textArea } from "../ui/form.js";
 import { counted, pairs } from "../ui/format.js";
 import { callout } from "../ui/layout.js";
 
+/** What the protocol can express. A cluster has lower limits of its own. */
+const MAX_PARTITIONS = 2 ** 31 - 1;
+const MAX_REPLICAS = 2 ** 15 - 1;
+
 /** @type {[string, string][]} */
 const RETENTIONS = [
   ["", "As the cluster's default says"],
@@ -21,12 +25,18 @@ const RETENTIONS = [
 
 export function createTopic() {
   const name = input({ required: true, maxlength: 249 });
-  const [partitions, replicas] = [0, 1].map(() =>
-    input({ type: "number", min: 1, placeholder: "Default" }),
+  const [partitions, replicas] = [MAX_PARTITIONS, MAX_REPLICAS].map((max) =>
+    input({ type: "number", min: 1, max, placeholder: "Default" }),
   );
   const retention = select(RETENTIONS);
   const more = textArea("", { rows: 2, placeholder: "min.insync.replicas=2" });
-  const configs = () => pairs(`${retention.value}\n${more.value}`);
+  const configs = () => {
+    const [chosen, typed] = [pairs(retention.value), pairs(more.value)];
+    const twice = chosen.find(([key]) => typed.some(([other]) => other === key));
+    if (twice)
+      throw new Error(`“Keep records” and “More settings” both set \`${twice[0]}\`; remove one`);
+    return [...chosen, ...typed];
+  };
   const number = (/** @type {HTMLInputElement} */ control) =>
     control.value ? control.valueAsNumber : null;
   ask({
@@ -63,6 +73,7 @@ export function addPartitions({ name, partitions }) {
     type: "number",
     required: true,
     min: partitions.length + 1,
+    max: MAX_PARTITIONS,
     value: partitions.length + 1,
   });
   ask({

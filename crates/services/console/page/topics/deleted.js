@@ -40,7 +40,8 @@ const COLUMNS = [
     value: (item) => (item.kind === "topic" ? "The whole topic" : "Its oldest records"),
   },
   numberColumn("Offsets", (item) => item.offsets),
-  numberColumn("Size", (item) => item.size, bytes, "minor"),
+  // Brokers count whole segments, so removed records in a segment that stays have no size.
+  numberColumn("Size", (item) => item.size || null, bytes, "minor"),
   { title: "Deleted", value: (item) => item.deleted, cell: (item) => time(item.deleted) },
   {
     title: "Kept until",

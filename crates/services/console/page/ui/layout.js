@@ -35,7 +35,11 @@ export function action(...parts) {
 
 /** @param {string[]} parts @param {Record<string, string | number>} [parameters] */
 export function link(parts, parameters, text = parts.at(-1)) {
-  return h("a", { class: "name", href: address(parts, parameters) }, visibleName(text || "(empty)"));
+  return h(
+    "a",
+    { class: "name", href: address(parts, parameters) },
+    visibleName(text || "(empty)"),
+  );
 }
 
 /** @param {string} text @param {Tone} [tone] */
@@ -85,11 +89,17 @@ export function tabs(parts, query, names) {
   const current =
     names.find((name) => name.toLowerCase() === query.get("tab")?.replace("-", " ")) ?? names[0];
   const tab = (/** @type {string} */ name) => {
-    const href = address(
-      parts,
-      name === names[0] ? {} : { tab: name.toLowerCase().replace(" ", "-") },
-    );
-    return h("a", { href, "aria-current": name === current ? "page" : null }, name);
+    /** @type {Record<string, string>} */
+    const own = name === names[0] ? {} : { tab: name.toLowerCase().replace(" ", "-") };
+    // The state of a tab, such as the filter of its records, is still there when somebody returns.
+    const onclick = (/** @type {{ currentTarget: HTMLAnchorElement }} */ { currentTarget }) => {
+      const state = new URLSearchParams(location.search);
+      // Each table has its own text in `q`.
+      ["tab", "q", "open"].forEach((key) => state.delete(key));
+      currentTarget.href = address(parts, { ...Object.fromEntries(state), ...own });
+    };
+    const href = address(parts, own);
+    return h("a", { href, onclick, "aria-current": name === current ? "page" : null }, name);
   };
   return { current, element: h("nav", { class: "tabs", "aria-label": "Tabs" }, names.map(tab)) };
 }
