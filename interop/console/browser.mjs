@@ -1,6 +1,7 @@
 // A Chromium that notes whatever a page must not do.
 import assert from "node:assert/strict";
 import { SOON, axe, browser } from "../page/server.mjs";
+import { eventually } from "./platform.mjs";
 
 /** @param {string} address The console. @param {object} [options] Those of Playwright's contexts. */
 export async function openBrowser(address, options = {}) {
@@ -35,6 +36,15 @@ export async function openBrowser(address, options = {}) {
     /** Waits for a text. @param {string | RegExp} text */
     seen: (text, within = page) =>
       within.getByText(text).filter({ visible: true }).first().waitFor(),
+    /** Waits until a large number has this value. @param {string} label @param {string | number} value */
+    figure(label, value) {
+      const has = page.locator(`dt:text-is("${label}")`);
+      const shown = page.locator(".figures > div").filter({ has }).locator("dd");
+      return eventually(`${label} is ${value}`, async () => {
+        assert.equal(await shown.innerText(), String(value));
+        return true;
+      });
+    },
     /** Waits until no view is about to be replaced. */
     settled: () => page.locator("main[aria-busy]").waitFor({ state: "detached" }),
     /** Presses Enter on an element of the current view, and waits for the view that this leads to. */

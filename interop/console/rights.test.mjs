@@ -391,6 +391,68 @@ test("an administrator hands a connector over", async (context) => {
   ui.assertQuiet(new RegExp(`^a request to ${servers[1].console}/`), /status of 401/);
 });
 
+test("a name is trimmed, and a login sees neither more nor less for a mask", async (context) => {
+  const masking = await startConsole([...cluster, "--mask", "staff=email"]);
+  const own = await openBrowser(masking.console);
+  context.after(() => Promise.all([own.close(), masking.stop()]));
+  const enter = async (user, password) => {
+    await own.page.getByLabel("User name").focus();
+    await own.page.keyboard.type(user);
+    await own.page.keyboard.press("Tab");
+    await own.page.keyboard.type(`${password}\n`);
+    await own.seen(`Signed in as ${user}`);
+  };
+
+  await admin.send("POST", "api/topics", { name: "staff" });
+  await mainstem(["produce", "staff", '{"name":"Ada","email":"private"}', ...cluster]);
+  await admin.send("POST", "api/users", {
+    name: "carol",
+    password: "hers",
+    mechanisms: ["SCRAM-SHA-512"],
+  });
+  const rule = {
+    principal: "User:carol",
+    host: "*",
+    operation: "READ",
+    resourceType: "TOPIC",
+    patternType: "LITERAL",
+  };
+  await admin.send("POST", "api/acls", [
+    { ...rule, permission: "ALLOW", name: "staff" },
+    { ...rule, permission: "DENY", name: "staff " },
+  ]);
+
+  await own.visit("topics/staff");
+  await enter("carol", "hers");
+  await own.seen("Ada");
+  assert.doesNotMatch(await own.page.content(), /private/);
+  await own.press("Produce record");
+  await own.type("mine");
+  await own.press("Produce", own.dialog);
+  const refusal = await own.dialog.getByRole("alert").innerText();
+  assert.match(refusal, /staff/);
+  assert.doesNotMatch(refusal, /cluster/i);
+  await own.press("Cancel", own.dialog);
+
+  await own.press("Sign out");
+  await enter("admin", "secret");
+  await own.visit("security?tab=acls");
+  await own.page.getByRole("cell", { name: "Topic staff␣", exact: true }).waitFor();
+  await own.press("Create ACLs");
+  await own.type("carol ");
+  await own.dialog.getByLabel("Purpose").selectOption("other");
+  await own.dialog.getByLabel("Permission").selectOption("DENY");
+  await own.dialog.getByLabel("Resource name").fill("staff ");
+  await own.confirm("Create ACLs");
+
+  const carol = new Client(server.console, "carol:hers");
+  await eventually(
+    "the broker refuses her",
+    async () => (await carol.status("GET", "api/topics/staff/records")) === 403,
+  );
+  own.assertQuiet(/status of 40[13]|ERR_INCOMPLETE_CHUNKED/);
+});
+
 // It waits for timeouts.
 const longTest = process.env.LONG ? test : () => {};
 

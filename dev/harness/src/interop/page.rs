@@ -36,6 +36,8 @@ pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
         "console/load",
         "console/relations",
         "console/first-screens",
+        "console/kafka",
+        "console/brokers",
     ];
     run_files(
         session,

@@ -1473,6 +1473,9 @@ const SUITES: &[Suite] = &[
         short_form: &[
             "console/modules.test.mjs::",
             "console/first-screens.test.mjs::",
+            "console/kafka.test.mjs::a lag and a reset",
+            "console/kafka.test.mjs::filtered records",
+            "console/kafka.test.mjs::a dialog says",
             "console/load.test.mjs::",
             "console/pages.test.mjs::one click starts the demo",
             "console/pages.test.mjs::a topic is created",
