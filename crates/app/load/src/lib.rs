@@ -13,6 +13,7 @@
 
 mod column;
 mod error;
+mod first_query;
 mod history;
 mod lock;
 mod name;

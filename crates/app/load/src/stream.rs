@@ -1,6 +1,6 @@
 //! Pure: the statements for a plan, and whether an existing stream can hold its rows.
 
-use crate::{Column, Plan, column::name_in_query, options::NamedType};
+use crate::{Column, Plan, options::NamedType};
 use ksql_plan::text::{self, ColumnRole, SqlType, Statement, quoted};
 use serde_json::Value;
 
@@ -34,35 +34,6 @@ impl Plan {
             quoted(&self.stream_name()),
             Vec::from_iter(columns).join(", ")
         )
-    }
-
-    /// Returns a query to begin with, in PostgreSQL's dialect.
-    pub fn first_query(&self) -> String {
-        let mut stream = name_in_query(&self.stream_name());
-        if let Some(schema) = &self.options.schema {
-            stream = format!("{}.{stream}", query::quote_identifier(schema));
-        }
-        let amount = self
-            .columns
-            .iter()
-            .rev()
-            .find(|it| matches!(it.kind, SqlType::Decimal { .. } | SqlType::Double));
-        let total = amount.map_or_else(
-            || "count(*) AS total".to_owned(),
-            |it| format!("sum({}) AS total", it.name()),
-        );
-
-        match self
-            .columns
-            .iter()
-            .find(|it| it.kind == SqlType::String && it.has_values)
-            .map(Column::name)
-        {
-            Some(group) => format!(
-                "SELECT {group}, {total} FROM {stream} GROUP BY {group} ORDER BY 2 DESC NULLS LAST LIMIT 20;"
-            ),
-            None => format!("SELECT {total} FROM {stream};"),
-        }
     }
 
     /// Keeps the cells of a column as they are if the stream has it as text, even if this file

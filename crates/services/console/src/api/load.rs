@@ -180,7 +180,7 @@ fn plan_and_write(
         "isTable": tables.is_some(),
         "summary": summary,
         "rejections": report.rejections,
-        "query": access.console.settings.sql.as_ref().map(|_| plan.first_query()),
+        "query": access.console.settings.sql.as_ref().map(|_| plan.first_query() + ";"),
     }))
 }
 

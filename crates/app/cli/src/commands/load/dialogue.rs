@@ -105,7 +105,7 @@ pub(super) fn show_counts(name: &str, counts: Counts) -> Result<(), Failure> {
 }
 
 pub(super) fn show_first_query(plan: &Plan) -> Result<(), Failure> {
-    let query = shell_word(&plan.first_query());
+    let query = shell_word(&format!("{} LIMIT 20;", plan.first_query()));
     output::say(&format!("Try: mainstem sql -e {query}"))
 }
 
