@@ -9,6 +9,9 @@ pub enum Error {
     /// Only a person can say what the file means. Nothing was written.
     #[error("{}", .0.message)]
     Question(Question),
+    /// The person has cancelled the load.
+    #[error("the load was cancelled, and nothing was written")]
+    Cancelled,
     /// The file or an option is wrong.
     #[error("{0}")]
     Invalid(String),

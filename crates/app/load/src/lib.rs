@@ -49,4 +49,15 @@ pub trait Observer {
     /// Takes the reason why a row or a field is not loaded, which begins with the line, or
     /// another warning about the rows.
     fn reject(&mut self, reason: &str);
+
+    /// Returns whether the person has cancelled the load, so that reading can stop early.
+    fn is_cancelled(&self) -> bool {
+        false
+    }
+
+    /// Is called before the step that makes a table's load take effect. An error prevents that
+    /// step. After a success, it is too late to cancel.
+    fn begin_commit(&mut self) -> Result<()> {
+        Ok(())
+    }
 }

@@ -179,6 +179,9 @@ impl Plan {
                 }
             }
             observer.advance(rows.count, rows.bookmark().map(|it| it.position));
+            if observer.is_cancelled() {
+                return Err(Error::Cancelled);
+            }
         }
         Ok(rejected)
     }

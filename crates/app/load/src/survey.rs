@@ -67,6 +67,9 @@ impl Survey {
                 }
             }
             observer.advance(rows.count, rows.bookmark().map(|it| it.position));
+            if observer.is_cancelled() {
+                return Err(Error::Cancelled);
+            }
         }
 
         // A log can have any number of stray lines, but such a table was misunderstood.

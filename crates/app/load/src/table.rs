@@ -209,6 +209,9 @@ fn send_rows(
                 return Ok(counts);
             }
             chunk.clear();
+            if observer.is_cancelled() {
+                return Err(Error::Cancelled);
+            }
             observer.advance(rows.count, rows.bookmark().map(|it| it.position));
         }
     }
@@ -220,6 +223,8 @@ fn send_rows(
             counted(rows.count, "row")
         )));
     }
+
+    observer.begin_commit()?;
     chunk += &format!("{}\n", json!({ "rows": counts.sent }));
     let _ = sender.blocking_send(chunk.into());
     Ok(counts)

@@ -27,8 +27,29 @@ pub(crate) struct Upload {
     pub(crate) file: Mutex<File>,
     /// The rows that the running pass has read.
     pub(crate) rows: AtomicU64,
+    pub(crate) phase: Mutex<Phase>,
     owner: Option<String>,
     last_used: Mutex<Instant>,
+}
+
+/// Decides whether a cancellation or a commit has come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Open,
+    Cancelled,
+    Committing,
+}
+
+impl Upload {
+    /// Enters a phase unless the upload is in another one than `Open`. Returns whether it did.
+    pub(crate) fn enter(&self, next: Phase) -> bool {
+        let mut phase = self.phase.lock();
+        let is_open = *phase == Phase::Open;
+        if is_open {
+            *phase = next;
+        }
+        is_open
+    }
 }
 
 #[derive(Default)]
@@ -63,6 +84,7 @@ impl Uploads {
                 name,
                 file: Mutex::new(file),
                 rows: AtomicU64::default(),
+                phase: Mutex::new(Phase::Open),
                 owner,
                 last_used: Mutex::new(Instant::now()),
             }),

@@ -5,7 +5,7 @@ use super::{Reply, body};
 use crate::{
     access::Access,
     error::{Error, Result},
-    uploads::{MAX_UPLOAD_BYTES, Upload},
+    uploads::{MAX_UPLOAD_BYTES, Phase, Upload},
 };
 use axum::{
     Json,
@@ -87,11 +87,16 @@ pub(super) async fn append(
 
 pub(super) async fn progress(access: Access, Path(id): Path<String>) -> Reply {
     let upload = access.console.uploads.get(&access.caller, &id)?;
-    Ok(Json(json!({ "rows": upload.rows.load(Relaxed) })))
+    let is_committing = *upload.phase.lock() == Phase::Committing;
+    Ok(Json(
+        json!({ "rows": upload.rows.load(Relaxed), "isCommitting": is_committing }),
+    ))
 }
 
+/// Also cancels a running load, unless that has begun to commit.
 pub(super) async fn discard(access: Access, Path(id): Path<String>) -> Reply {
-    access.console.uploads.get(&access.caller, &id)?;
+    let upload = access.console.uploads.get(&access.caller, &id)?;
+    upload.enter(Phase::Cancelled);
     access.console.uploads.remove(&id);
     Ok(Json(json!({})))
 }
@@ -110,7 +115,16 @@ pub(super) async fn run(access: Access, Path(id): Path<String>, bytes: Bytes) ->
             upload: &upload,
             rejections: Vec::new(),
         };
-        match plan_and_write(&access, &source, &request, report) {
+        let outcome = plan_and_write(&access, &source, &request, report);
+
+        // After a question or an error, the person may try again.
+        let mut phase = upload.phase.lock();
+        if *phase == Phase::Committing {
+            *phase = Phase::Open;
+        }
+        drop(phase);
+
+        match outcome {
             Err(load::Error::Question(question)) => Ok(Json(json!({ "question": question }))),
             result => Ok(Json(result?)),
         }
@@ -208,6 +222,9 @@ fn write(
     };
 
     target.fit_existing(plan, report)?;
+
+    // A topic takes its records one by one, so a load into it cannot be undone once it has begun.
+    report.begin_commit()?;
     let mut load = Load::start(plan, &target, report)?;
     load.write(report)?;
     access.console.sampler.refresh();
@@ -228,6 +245,15 @@ impl Observer for Report<'_> {
         if self.rejections.len() < MAX_REJECTIONS {
             self.rejections.push(reason.to_owned());
         }
+    }
+
+    fn is_cancelled(&self) -> bool {
+        *self.upload.phase.lock() == Phase::Cancelled
+    }
+
+    fn begin_commit(&mut self) -> Result<(), load::Error> {
+        let is_in_time = self.upload.enter(Phase::Committing);
+        is_in_time.then_some(()).ok_or(load::Error::Cancelled)
     }
 }
 

@@ -170,7 +170,9 @@ impl From<Error> for Failure {
             Error::Io(error) => {
                 Self::new(Exit::Usage, terminal::without_numbers(&error.to_string()))
             }
-            Error::Doubled(_) | Error::Interrupted(_) => Self::new(Exit::Other, error.to_string()),
+            Error::Cancelled | Error::Doubled(_) | Error::Interrupted(_) => {
+                Self::new(Exit::Other, error.to_string())
+            }
             Error::Http(error) => Self::new(Exit::Other, error.to_string())
                 .next_step("start the platform, or name the SQL server with --sql-url"),
             Error::Refused { status, message } => match status.as_u16() {
