@@ -184,9 +184,12 @@ fn plan_and_write(
     let columns = plan
         .columns
         .iter()
-        .map(|it| json!({ "field": it.field, "type": it.type_name(), "notes": it.notes }));
+        .map(|it| {
+            json!({ "field": it.field, "name": it.name(), "type": it.type_name(), "notes": it.notes })
+        });
     Ok(json!({
         "name": plan.name,
+        "file": plan.file_name(),
         "columns": Vec::from_iter(columns),
         "notes": plan.notes,
         "preview": plan.preview(PREVIEW_ROWS)?,
