@@ -6,6 +6,7 @@ mod audit;
 mod brokers;
 mod charts;
 mod configs;
+mod demo;
 mod groups;
 mod health;
 mod load;
@@ -91,6 +92,11 @@ pub(crate) fn routes() -> Routes<Shared> {
         .get("/api/topics/{topic}/records", Need::Login, records::read)
         .post("/api/topics/{topic}/records", Need::Login, records::produce)
         .post("/api/uploads/{id}/load", Need::Login, load::run)
+        .delete(
+            "/api/demo/database",
+            Need::Cluster(Operation::Alter),
+            demo::delete_database,
+        )
         .get("/api/groups", Need::Login, groups::list)
         .get("/api/group", Need::Login, groups::describe)
         .delete("/api/group", Need::Login, groups::delete)
