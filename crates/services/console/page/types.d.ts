@@ -382,6 +382,7 @@ export type ViewStatus = {
   stateBytes: number;
   growthBytesPerDay: number;
   failingRows: number;
+  skipsErrors?: boolean;
   rejectedRows: number;
   lateRows: number;
 };

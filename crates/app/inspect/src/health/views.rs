@@ -78,10 +78,12 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         ));
     }
 
+    // A view skips rows only if somebody has asked for that, while a sink does so by default.
+    let is_skip_chosen = kind != SINK && view["skipsErrors"] == true;
     for (field, severity, noun, what, next_step) in [
         (
             "failingRows",
-            Warning,
+            if is_skip_chosen { Note } else { Warning },
             "row",
             "for which its query fails",
             read.as_str(),

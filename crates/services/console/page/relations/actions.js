@@ -33,6 +33,7 @@ export function actionsOf(relation, signal, warn) {
     (connector || isOfDatabase) && action("Refresh", () => refresh(relation, warn)),
     kind === "materialized view" &&
       Boolean(query?.failingRows) &&
+      !query?.skipsErrors &&
       action("Skip failing rows", () => skipFailingRows(relation, warn)),
     !isOfDatabase && action("Drop", () => drop(relation), { class: "danger" }),
     isWritable &&

@@ -189,7 +189,9 @@ function statusOf(entry, query, databases) {
 
   if (query) {
     let state = query.state === "ERROR" ? "failed" : query.state.toLowerCase();
-    if (state === "running" && query.failingRows > 0) state = "failing rows";
+    // A view skips rows only if somebody has asked for that, while a sink does so by default.
+    const isSkipChosen = query.skipsErrors && entry.kind !== "sink";
+    if (state === "running" && query.failingRows > 0 && !isSkipChosen) state = "failing rows";
     return judged(state, state === "unknown" ? null : query.delayMs, query.error);
   }
 

@@ -137,8 +137,8 @@ function shortName(name) {
 }
 
 /** A query goes on running while it fails for some rows, but nobody can read its result. */
-function queryState({ state = "UNKNOWN", failingRows = 0 } = {}) {
-  return state === "RUNNING" && failingRows > 0 ? "FAILING ROWS" : state;
+function queryState({ state = "UNKNOWN", failingRows = 0, skipsErrors = false } = {}) {
+  return state === "RUNNING" && failingRows > 0 && !skipsErrors ? "FAILING ROWS" : state;
 }
 
 function connectorState(status) {

@@ -53,6 +53,9 @@ pub struct ViewStatus {
     pub delay_ms: i64,
     pub state_bytes: i64,
     pub failing_rows: i64,
+    /// Whether it leaves those rows out, as with `on_error = 'skip'`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) skips_errors: bool,
     pub(crate) skipped_records: i64,
     /// What this generation has rejected, also if it was retried or discarded since.
     pub rejected_rows: i64,
@@ -253,6 +256,7 @@ impl MaterializedViews {
             delay_ms: unread_ms(generation, &progress, present).max(self.unpublished_ms(&progress)),
             state_bytes: progress.sum(|report| report.state_bytes),
             failing_rows: progress.sum(|report| report.failing_rows),
+            skips_errors: generation.view.skips_errors,
             skipped_records: progress.sum(|report| report.skipped_records),
             rejected_rows,
             open_rejections,
