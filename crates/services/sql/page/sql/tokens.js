@@ -11,16 +11,27 @@ const KEYWORDS = new Set(
   VARIABLES WHEN WHERE WINDOW WITH WITHIN ZONE`.split(/\s+/),
 );
 
-/** A group for each kind, in the order of `KINDS`. Texts and comments that are never closed go on to the end. */
-const TOKEN =
-  /(--[^\n]*|\/\*[^]*?(?:\*\/|$))|('(?:[^']|'')*(?:'|$))|(`(?:[^`]|``)*(?:`|$)|"(?:[^"]|"")*(?:"|$))|([A-Za-z_][\w@]*)|(\d[\w.]*)|\S/g;
-const KINDS = ["comment", "string", "name", "word", "number"];
+/** `$${name}` is ksqlDB's way to write a variable's name, and opens no string. */
+const DOLLAR_STRING = /(?<![\w$])\$(?<tag>[A-Za-z_]\w*)?\$(?!\{[\w.]+\})[^]*?(?:\$\k<tag>\$|$)/
+  .source;
+const ESCAPE_STRING = /[Ee]'(?:[^'\\]|\\[^]|'')*(?:'|$)/.source;
+/** Texts and comments that are never closed go on to the end. */
+const PATTERNS = {
+  comment: /--[^\n]*|\/\*[^]*?(?:\*\/|$)/.source,
+  string: `'(?:[^']|'')*(?:'|$)|${ESCAPE_STRING}|${DOLLAR_STRING}`,
+  name: /`(?:[^`]|``)*(?:`|$)|"(?:[^"]|"")*(?:"|$)/.source,
+  word: /[A-Za-z_][\w@]*/.source,
+  number: /\d[\w.]*/.source,
+  symbol: /\S/.source,
+};
+const KINDS = Object.keys(PATTERNS);
+const TOKEN = new RegExp(KINDS.map((kind) => `(?<${kind}>${PATTERNS[kind]})`).join("|"), "g");
 
 /** Returns `{ kind, start, end }` of each token. Words are keywords, functions or names. */
 export function tokens(sql) {
   const found = [];
   for (const match of sql.matchAll(TOKEN)) {
-    const kind = KINDS[match.indexOf(match[0], 1) - 1] ?? "symbol";
+    const kind = KINDS.find((name) => match.groups[name] !== undefined);
     const end = match.index + match[0].length;
     found.push({
       kind: kind === "word" ? kindOfWord(match[0], sql, end) : kind,
