@@ -26,7 +26,7 @@ export function answersView(runner, welcome) {
   return main;
 }
 
-function view({ statement, entities = [], table, problem }, link) {
+function view({ statement, entities = [], table, problem, progress }, link) {
   /** @type {HTMLElement[]} */
   const parts = [element("h2", {}, element("code", {}, statement.text))];
   for (const entity of entities) {
@@ -36,6 +36,7 @@ function view({ statement, entities = [], table, problem }, link) {
   }
   if (table) parts.push(...tableView(table, link));
   if (problem) parts.push(problemView(problem));
+  if (progress) parts.push(element("p", { role: "status" }, progress));
   // Statements such as SET have no entity.
   if (parts.length === 1) parts.push(element("p", { role: "status" }, "Done"));
   return element("article", { class: table ? "growing" : "" }, ...parts);

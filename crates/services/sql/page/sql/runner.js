@@ -11,10 +11,15 @@ const TOO_MANY_ENDLESS = {
   advice: "Show the others with SELECT, or combine them in one view.",
 };
 
+const NOT_A_QUERY = {
+  message: "A link runs only queries.",
+  advice: "Read the statements in the editor, and press Run if you want them.",
+};
+
 export class Runner {
   /**
-   * One for each statement that has an answer: `{ statement }`, and besides `entities` from the server, a `table` of rows, or
-   * the `problem` with `message` and perhaps `advice`.
+   * One for each statement that has an answer: `{ statement }`, and besides `entities` from the server, a `table` of rows,
+   * the `problem` with `message` and perhaps `advice`, or the `progress` of a statement that has none of these.
    */
   answers = new Watched([]);
   isRunning = new Watched(false);
@@ -53,11 +58,15 @@ export class Runner {
         this.#answer({ statement: mistaken, problem: mistaken.problem });
         return mistaken.problem.at;
       }
-      if (choices && !statements.every(({ hasRows }) => hasRows)) return;
+      if (choices && !statements.every(({ hasRows }) => hasRows)) {
+        this.#answer({ statement, problem: NOT_A_QUERY });
+        return;
+      }
 
       const lastCommand = statements.findLastIndex(({ hasRows }) => !hasRows);
       for (const index of statements.keys()) {
         statement = statements[index];
+        this.#answer({ statement, progress: statement.hasRows ? "Starting." : "Running." });
         if (!statement.hasRows) {
           await this.#execute(statement, signal);
         } else if (statement.isEndless && endless.length === MAX_ENDLESS) {
@@ -71,6 +80,7 @@ export class Runner {
       }
     } catch (error) {
       if (!signal.aborted) this.#fail(statement, error);
+      else if (this.#abort.signal === signal) this.#noteStop(statement);
     } finally {
       if (this.#abort.signal === signal) this.#hasStartedAll = true;
       await Promise.all(endless);
@@ -84,6 +94,18 @@ export class Runner {
     const answers = this.answers.value;
     const place = answers.findIndex(({ statement }) => statement === answer.statement);
     this.answers.value = place < 0 ? [...answers, answer] : answers.with(place, answer);
+  }
+
+  /** The server cancels a statement whose request is closed, and commits it whole or not at all. */
+  #noteStop(statement) {
+    const answer = this.answers.value.find((it) => it.statement === statement);
+    if (answer && !answer.progress) return;
+
+    const progress =
+      statement.hasRows === false
+        ? "Stopped. Nothing was written, unless the statement was already committing."
+        : "Stopped.";
+    this.#answer({ statement, progress });
   }
 
   #fail(statement, error) {
