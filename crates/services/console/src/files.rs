@@ -39,7 +39,7 @@ const FILES: &[(&str, &str)] = files! {
         "console.css" "elements.js" "icon.svg" "server.js" "sql/answers.js" "sql/catalogue-view.js"
         "sql/catalogue.js" "sql/completion.js" "sql/editor.js" "sql/entities.js" "sql/grid.js"
         "sql/history-dialog.js" "sql/history.js" "sql/page.js" "sql/row.js" "sql/rows.js" "sql/runner.js"
-        "sql/secrets.js" "sql/session.js" "sql/sql.css" "sql/tokens.js" "watched.js"
+        "sql/secrets.js" "sql/result-file.js" "sql/session.js" "sql/sql.css" "sql/tokens.js" "watched.js"
         "sql/chart-axes.js" "sql/chart-plot.js" "sql/live-rows.js" "sql/query.js"
         "sql/chart-data.js" "sql/chart.js" "sql/files.js" "sql/keep-dialog.js" "sql/link.js" "sql/result-tools.js"
     ]

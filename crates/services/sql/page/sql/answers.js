@@ -135,6 +135,7 @@ const STATES = {
   running: "Running.",
   waiting: "The server is away. The query continues when it returns.",
   done: "Complete.",
+  cut: "These are only the first rows. A download, a view or a sink gets all.",
   stopped: "Stopped.",
   failed: "Failed.",
 };

@@ -5,7 +5,7 @@ import { DIALECT, RESET, knownDialect } from "./session.js";
 /** Anybody can send a link, so it has only these settings. */
 const SETTINGS = { dialect: DIALECT, from: RESET };
 
-/** @param {{ statement: { text: string }, settings: Record<string, string>, choice: Choice }[]} results */
+/** @param {{ statement: { text: string }, session: { properties: Record<string, string> }, choice: Choice }[]} results */
 export function linkTo(results) {
   const parameters = new URLSearchParams({
     query: results.map(({ statement }) => statement.text).join("\n"),
@@ -15,7 +15,7 @@ export function linkTo(results) {
   if (results.some(({ choice }) => choice.title))
     for (const { choice } of results) parameters.append("title", choice.title ?? "");
 
-  const { settings } = results[0];
+  const settings = results[0].session.properties;
   for (const [name, setting] of Object.entries(SETTINGS))
     if (settings[setting]) parameters.set(name, settings[setting]);
   return `${location.pathname}?${parameters}`;

@@ -34,8 +34,8 @@ class Table {
   hasEnded = false;
   /** What the rows leave out. */
   remarks = new Watched({ warnings: [] });
-  settings = session.value.properties;
-  /** `state` is `running`, `waiting`, `done`, `stopped` or `failed`; `note` says more. */
+  session = session.value;
+  /** `state` is `running`, `waiting`, `done`, `cut` (it has only the first rows), `stopped` or `failed`; `note` says more. */
   status = new Watched({ state: "running", note: "" });
 
   constructor(statement, choice) {
@@ -59,6 +59,15 @@ class Table {
     return this.statement.isEndless ? ["failed", "waiting"].includes(state) : state !== "done";
   }
 
+  /** Returns whether it takes more. An endless query keeps its latest rows, and any other its first. */
+  add(line) {
+    const isFull =
+      !this.statement.isEndless && this.rows instanceof Rows && !this.rows.hasRoomFor(line);
+    if (isFull) this.end("cut");
+    else this.rows.add(line);
+    return !isFull;
+  }
+
   end(state, note = this.status.value.note) {
     this.hasEnded = true;
     this.status.value = { state, note };
@@ -78,12 +87,14 @@ export class Query {
   #table;
   #signal;
   #show;
+  #session;
   /** The columns and the order of the table, once it is shown. @type {string | undefined} */
   #layout;
 
   /** `show` gets the table as soon as its columns are known, and a new one whenever they change. */
-  constructor(statement, choice, signal, show) {
+  constructor({ statement, choice = undefined, session = undefined }, signal, show) {
     this.#table = new Table(statement, choice);
+    this.#session = session;
     this.#signal = signal;
     this.#show = show;
   }
@@ -93,6 +104,7 @@ export class Query {
     try {
       while (!this.#table.hasEnded) {
         const ending = await this.#read();
+        if (this.#table.hasEnded) return;
         if (ending instanceof Unreachable) await this.#awaitServer();
         else if (this.#table.isLive) await this.#awaitRelation(ending);
         else this.#table.end(ending ? "failed" : "done", ending?.message);
@@ -108,7 +120,8 @@ export class Query {
   async #read() {
     const { statement } = this.#table;
     try {
-      const error = await this.#take(await askSql(QUERY_PATH, statement.text, this.#signal));
+      const response = await askSql(QUERY_PATH, statement.text, this.#signal, this.#session);
+      const error = await this.#take(response);
       // A server that stops fails its queries. The endless ones go on when it is back.
       if (!statement.isEndless || (await isThere())) return error;
       lose();
@@ -162,7 +175,7 @@ export class Query {
         if (notice["@type"] !== "warning") return notice;
         table.warn(notice.message);
       } else if (isText) {
-        table.rows.add(JSON.stringify([line]));
+        if (!table.add(JSON.stringify([line]))) return;
       } else if (isHeader) {
         const header = JSON.parse(line);
         this.#takeHeader(header);
@@ -170,7 +183,7 @@ export class Query {
         hasTexts = Boolean(header.postgresTypes) && !header.orderBy;
         isHeader = false;
       } else {
-        table.rows.add(hasTexts ? lineOfTexts(JSON.parse(line), table.columns) : line);
+        if (!table.add(hasTexts ? lineOfTexts(JSON.parse(line), table.columns) : line)) return;
         if (table.status.value.state !== "running")
           table.status.value = { state: "running", note: "" };
       }

@@ -4,11 +4,11 @@
 import { element } from "../elements.js";
 import { Points, likelyChoice, likelyTitle } from "./chart-data.js";
 import { Chart } from "./chart.js";
-import { csvLine, download } from "./files.js";
 import { keepDialog } from "./keep-dialog.js";
-import { cells, isNumber } from "./rows.js";
+import { saveResult } from "./result-file.js";
+import { isNumber } from "./rows.js";
 
-/** @typedef {{ columns: Column[], rows: Rows & { revision?: number }, isLive: boolean, isEndless: boolean, isIncomplete: boolean, statement: { text: string }, settings: Record<string, string>, choice?: Partial<Choice> }} Result */
+/** @typedef {{ columns: Column[], rows: Rows & { revision?: number }, isLive: boolean, isEndless: boolean, isIncomplete: boolean, statement: { text: string }, session: { properties: Record<string, string>, variables: Record<string, string> }, status: { value: { state: string } }, choice?: Partial<Choice> }} Result */
 
 const KINDS = { table: "Table", line: "Lines", bars: "Bars", figure: "Figures" };
 
@@ -61,16 +61,23 @@ export function resultTools(result, grid, link) {
     if (rows.revision !== drawnRevision) restart();
     else if (points?.take(rows)) chart.draw(points);
   };
-  const save = (/** @type {string} */ extension, /** @type {typeof asCsv} */ write) => {
-    const omission = omissionOf(result);
-    download(
-      `${omission ? "result-incomplete" : "result"}.${extension}`,
-      write(
-        columns,
-        Array.from({ length: rows.length }, (_, place) => cells(rows.at(place))),
-      ),
+  /** @type {AbortController | undefined} */
+  let saving;
+  const save = async (/** @type {"csv" | "json"} */ format) => {
+    if (saving) return;
+    saving = new AbortController();
+    const progress = new Text("Downloading. ");
+    notice.replaceChildren(
+      progress,
+      button("Stop the download", () => saving?.abort()),
     );
-    notice.textContent = omission;
+    const showProgress = (/** @type {number} */ count) =>
+      (progress.data = `Downloading: ${count.toLocaleString("en")} rows. `);
+
+    notice.textContent = await saveResult(result, format, saving.signal, showProgress).catch(
+      (error) => `Nothing was downloaded: ${error.message}`,
+    );
+    saving = undefined;
   };
   const share = async () => {
     history.replaceState(null, "", link());
@@ -90,8 +97,8 @@ export function resultTools(result, grid, link) {
   const button = (/** @type {string} */ name, /** @type {() => unknown} */ onclick) =>
     element("button", { type: "button", onclick }, name);
   const actions = [
-    button("CSV", () => save("csv", asCsv)),
-    button("JSON", () => save("json", asJson)),
+    button("CSV", () => save("csv")),
+    button("JSON", () => save("json")),
     button("Copy link", share),
     button("Wall", showWall),
   ];
@@ -107,14 +114,6 @@ export function resultTools(result, grid, link) {
   );
   restart();
   return { heading, parts: [bar, notice, chart.main], restart, update };
-}
-
-/** Says what a download lacks, if anything. @param {Result} result */
-function omissionOf({ rows, isIncomplete }) {
-  if (isIncomplete) return "The query has not finished, so the file may lack rows.";
-  return rows.length < rows.total
-    ? `The file has only the latest ${rows.length} of ${rows.total} rows. COPY in psql gives all.`
-    : "";
 }
 
 /** A link can name columns that the result lacks. @param {Column[]} columns @param {Partial<Choice>} wanted */
@@ -143,25 +142,4 @@ function choiceSelects(columns, wanted) {
     y: select("y", numbers),
     by: select("by", [["-1", "None"], ...all]),
   };
-}
-
-/** @param {Column[]} columns @param {string[][]} rows The JSON of each cell. */
-function asCsv(columns, rows) {
-  const plain = (/** @type {string} */ json) =>
-    json === "null" || json.startsWith('"') ? JSON.parse(json) : json;
-  return [columns.map(({ name }) => name), ...rows.map((row) => row.map(plain))].map(csvLine);
-}
-
-/** @type {typeof asCsv} */
-function asJson(columns, rows) {
-  // Two columns can have one name, and two members must not.
-  const names = columns.map(({ name }, index) =>
-    JSON.stringify(
-      columns.findIndex((other) => other.name === name) < index ? `${name}_${index + 1}` : name,
-    ),
-  );
-  const objects = rows.map(
-    (row) => `{${row.map((json, index) => `${names[index]}:${json}`).join(",")}}`,
-  );
-  return ["[\n", objects.join(",\n"), "\n]\n"];
 }

@@ -22,6 +22,12 @@ export class Rows {
     return this.#lines[this.#first + place];
   }
 
+  /** Whether it can take the line without forgetting another. @param {string} line */
+  hasRoomFor(line) {
+    const fits = this.length < MOST_ROWS && this.#letters + line.length <= MOST_LETTERS;
+    return fits || this.length === 0;
+  }
+
   add(line) {
     this.total++;
     this.#lines.push(line);

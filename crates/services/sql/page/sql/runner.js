@@ -140,7 +140,7 @@ export class Runner {
         if (!signal.aborted) this.#answer({ statement, table });
         resolve(table);
       };
-      ended = new Query(statement, choice, signal, show).run().then(resolve, reject);
+      ended = new Query({ statement, choice }, signal, show).run().then(resolve, reject);
     });
     return { ended };
   }

@@ -51,9 +51,8 @@ export function remember({ properties = {}, variables = {} }) {
   };
 }
 
-/** Sends statements with the settings of this tab. */
-export function askSql(path, sql, signal) {
-  const { properties, variables } = session.value;
+/** Sends statements with the settings of this tab, or with those that it had earlier. */
+export function askSql(path, sql, signal, { properties, variables } = session.value) {
   return ask(
     path,
     { ksql: sql, streamsProperties: properties, sessionVariables: variables },
