@@ -25,7 +25,7 @@ export function actionsOf(relation, signal, warn) {
   ];
   if (setup.refusesUnmasked) return links;
 
-  const select = { query: `SELECT * FROM ${name} LIMIT 100;`, dialect: "postgres" };
+  const select = { query: `SELECT * FROM ${name};`, dialect: "postgres" };
   const isOfDatabase = kind === "table" && !isWritable && !relation.group && inputs.length > 0;
   return [
     ...links,

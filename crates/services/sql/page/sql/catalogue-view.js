@@ -10,7 +10,7 @@ const POSTGRES_NAME = /^([a-z0-9_$.]|"[^"]*")+$/;
 
 /** A source, a stored table or a materialized view. */
 async function relation(catalogue, name, topic) {
-  const statements = [`SELECT * FROM ${name} LIMIT 100;`, `SUBSCRIBE ${name};`];
+  const statements = [`SELECT * FROM ${name};`, `SUBSCRIBE ${name};`];
   return { columns: await catalogue.columns(name), facts: [["Topic", topic]], statements };
 }
 

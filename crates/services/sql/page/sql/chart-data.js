@@ -113,7 +113,8 @@ export class Points {
   /** Says what the chart leaves out. */
   get caption() {
     const limits = `${this.maxPoints.toLocaleString("en")} points and ${MAX_SERIES} series`;
-    const omitted = `Rows left out: ${this.#omitted.toLocaleString("en")}. This chart has up to ${limits}, and ${this.choice.kind === "bars" && this.hasTimes ? "a bar needs a time" : "a line needs an x"}.`;
+    const need = this.choice.kind === "bars" ? "a bar needs a time" : "a line needs an x";
+    const omitted = `Rows left out: ${this.#omitted.toLocaleString("en")}. This chart has up to ${limits}${this.isScaled ? `, and ${need}` : ""}.`;
     const replaced = this.isEndless
       ? "Each point shows its latest row."
       : "Several rows have the same point, which shows only the last. Add them up with GROUP BY.";

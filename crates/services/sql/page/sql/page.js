@@ -60,7 +60,7 @@ export function sqlPage() {
 
     // A total that is typed next must count the rows that are shown now.
     remember({ properties: { [RESET]: "earliest", [DIALECT]: "postgres" } });
-    offer(`SELECT * FROM ${name} LIMIT 100;`);
+    offer(`SELECT * FROM ${name};`);
     run();
   };
   const showQuery = ({ query, properties = {}, choices }) => {
