@@ -5,20 +5,33 @@ import { DIALECT, RESET, knownDialect } from "./session.js";
 /** Anybody can send a link, so it has only these settings. */
 const SETTINGS = { dialect: DIALECT, from: RESET };
 
-/** @param {{ statement: { text: string }, session: { properties: Record<string, string> }, choice: Choice }[]} results */
-export function linkTo(results) {
-  const parameters = new URLSearchParams({
-    query: results.map(({ statement }) => statement.text).join("\n"),
-  });
-  for (const { choice } of results)
-    parameters.append("chart", [choice.kind, choice.x, choice.y, choice.by].join("."));
-  if (results.some(({ choice }) => choice.title))
-    for (const { choice } of results) parameters.append("title", choice.title ?? "");
+/** @typedef {{ query: string, properties: Record<string, string>, choices: Partial<Choice>[] }} Linked */
 
-  const settings = results[0].session.properties;
+/** @param {{ statement: { text: string }, session: { properties: Record<string, string> }, choice: Choice }[]} results @returns {Linked} */
+export function linkTo(results) {
+  return {
+    query: results.map(({ statement }) => statement.text).join("\n"),
+    properties: results[0]?.session.properties ?? {},
+    choices: results.map(({ choice }) => choice),
+  };
+}
+
+/** Makes the address of the page restore these queries. @param {Linked} link */
+export function setLink({ query, properties, choices }) {
+  const parameters = new URLSearchParams({ query });
+  for (const { kind, x, y, by } of choices)
+    parameters.append("chart", (x === undefined ? [kind] : [kind, x, y, by]).join("."));
+  if (choices.some(({ title }) => title))
+    for (const { title } of choices) parameters.append("title", title ?? "");
+
   for (const [name, setting] of Object.entries(SETTINGS))
-    if (settings[setting]) parameters.set(name, settings[setting]);
-  return `${location.pathname}?${parameters}`;
+    if (properties[setting]) parameters.set(name, properties[setting]);
+  history.replaceState(null, "", `${location.pathname}?${parameters}`);
+}
+
+/** Takes the queries out of the address, so that a reload does not bring them back. */
+export function removeLink() {
+  if (linked()) history.replaceState(null, "", location.pathname);
 }
 
 /** Whether the address asks for the results alone, without the editor and the controls. */

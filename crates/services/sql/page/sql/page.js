@@ -9,7 +9,7 @@ import { Completion } from "./completion.js";
 import { Editor } from "./editor.js";
 import { historyDialog } from "./history-dialog.js";
 import * as history from "./history.js";
-import { isWall, linked, setWall } from "./link.js";
+import { isWall, linked, removeLink, setLink, setWall } from "./link.js";
 import { Runner } from "./runner.js";
 import {
   DIALECT,
@@ -49,6 +49,7 @@ export function sqlPage() {
     const statement = editor.text.slice(start, end);
     if (!statement.trim()) return editor.field.focus();
     history.note(statement.trim());
+    if (statement.trim() !== linked()?.query) removeLink();
     const mistake = await runner.run(statement);
     if (mistake !== undefined) editor.mark(start + mistake);
     catalogue.renew();
@@ -59,13 +60,18 @@ export function sqlPage() {
     const name = (await relationOfTopic(topic)) ?? `topics."${topic.replaceAll('"', '""')}"`;
 
     // A total that is typed next must count the rows that are shown now.
-    remember({ properties: { [RESET]: "earliest", [DIALECT]: "postgres" } });
-    offer(`SELECT * FROM ${name};`);
-    run();
+    const properties = { [RESET]: "earliest", [DIALECT]: "postgres" };
+    goToQuery({ query: `SELECT * FROM ${name};`, properties, choices: [] });
+  };
+  const goToQuery = (link) => {
+    // The console may show another view by now, whose address must stay.
+    if (!main.isConnected) return;
+    setLink(link);
+    showQuery(link);
   };
   const showQuery = ({ query, properties = {}, choices }) => {
     remember({ properties });
-    if (!editor.text.trimEnd().endsWith(query)) offer(query);
+    if (!editor.text.includes(query)) offer(query);
     runner.run(query, choices);
     catalogue.renew();
   };
@@ -127,7 +133,7 @@ export function sqlPage() {
   main.addEventListener("show-wall", () => showWall(true));
   main.addEventListener(
     "show-query",
-    (event) => event instanceof CustomEvent && showQuery(event.detail),
+    (event) => event instanceof CustomEvent && goToQuery(event.detail),
   );
   main.addEventListener("leave", () => runner.stop());
   main.addEventListener(

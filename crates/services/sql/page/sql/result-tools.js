@@ -1,10 +1,12 @@
 /** What a person can do with a result: draw it, download it, link to it, and keep it running. */
 /** @import { Choice, Column } from "./chart-data.js" */
+/** @import { Linked } from "./link.js" */
 /** @import { Rows } from "./rows.js" */
 import { element } from "../elements.js";
 import { Points, likelyChoice, likelyTitle } from "./chart-data.js";
 import { Chart } from "./chart.js";
-import { keepDialog } from "./keep-dialog.js";
+import { canSend, keepDialog, sendDialog } from "./keep-dialog.js";
+import { linked, setLink } from "./link.js";
 import { saveResult } from "./result-file.js";
 import { isNumber } from "./rows.js";
 
@@ -12,7 +14,7 @@ import { isNumber } from "./rows.js";
 
 const KINDS = { table: "Table", line: "Lines", bars: "Bars", figure: "Figures" };
 
-/** @param {Result} result @param {HTMLElement} grid Is hidden while a chart is shown. @param {() => string} link That of the page. */
+/** @param {Result} result @param {HTMLElement} grid Is hidden while a chart is shown. @param {() => Linked} link That of the page. */
 export function resultTools(result, grid, link) {
   const { columns, rows } = result;
   const chart = new Chart();
@@ -80,7 +82,7 @@ export function resultTools(result, grid, link) {
     saving = undefined;
   };
   const share = async () => {
-    history.replaceState(null, "", link());
+    setLink(link());
     const isCopied = await navigator.clipboard?.writeText(location.href).then(
       () => true,
       () => false,
@@ -90,7 +92,7 @@ export function resultTools(result, grid, link) {
       : "The address of this page is now the link.";
   };
   const showWall = () => {
-    history.replaceState(null, "", link());
+    setLink(link());
     grid.closest("main").dispatchEvent(new Event("show-wall"));
   };
 
@@ -102,12 +104,20 @@ export function resultTools(result, grid, link) {
     button("Copy link", share),
     button("Wall", showWall),
   ];
-  const keep = () => keepDialog(result.statement.text, grid.closest("main"), choice().kind);
+  const keep = () => keepDialog(result.statement.text, grid.closest("main"), choice());
   if (!result.isLive) actions.push(button("Keep up to date", keep));
+  const send = () => sendDialog(result.statement.text, (outcome) => (notice.textContent = outcome));
+  if (canSend(result.statement.text)) actions.push(button("Send to a topic", send));
+
+  const choose = () => {
+    restart();
+    // A reload must bring back the chart as it is now.
+    if (linked()?.query === link().query) setLink(link());
+  };
 
   const bar = element(
     "div",
-    { class: "result-tools", oninput: restart, hidden: columns.length === 0 },
+    { class: "result-tools", oninput: choose, hidden: columns.length === 0 },
     label("Show", selects.kind),
     ...axes,
     element("span", {}, ...actions),
