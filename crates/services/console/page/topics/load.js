@@ -33,6 +33,14 @@ export function loadFiles(files) {
   else toast("Drop one file at a time.", "warning");
 }
 
+/** @param {Plan} plan */
+function summaryOf({ name, counts, summary }) {
+  if (summary) return summary;
+
+  const known = counts.known > 0 ? `, which had ${count(counts.known)} already` : "";
+  return `Loaded ${counted(counts.written, "row")} into ${name}${known}. Rejected ${counted(counts.rejected, "row")}.`;
+}
+
 class LoadDialog {
   #status = h("p", { class: "quiet", role: "status" });
   #outcome = h("div", { class: "stack load-plan" });
@@ -46,6 +54,8 @@ class LoadDialog {
   #failure;
   #isReviewed = false;
   #isClosed = false;
+  /** Whether the server is reading the file. */
+  #isReading = false;
 
   /** @param {File} file */
   constructor(file) {
@@ -79,12 +89,16 @@ class LoadDialog {
         ...(this.#prefersTable ? [] : ["--stream"]),
         ...this.#options.flatMap(([option, value]) => [`--${option}`, value]),
       ],
-      run: (signal) => this.#load(signal),
+      canCancel: true,
+      run: (signal, commit) => this.#load(signal, commit),
     });
     this.#status.closest("dialog")?.addEventListener("close", () => {
       this.#isClosed = true;
       // An upload that cannot be discarded expires.
-      this.#queue.then(async () => send("DELETE", await this.path)).catch(() => {});
+      const discard = () => this.path.then((path) => send("DELETE", path)).catch(() => {});
+      // The first request cancels the work, and the server frees the file only when that has ended.
+      if (this.#isReading) discard();
+      this.#queue.then(discard);
     });
     this.#review();
   }
@@ -113,19 +127,27 @@ class LoadDialog {
     return path;
   }
 
-  /** Shows the plan or the question, and returns the plan. @param {boolean} isDryRun @returns {Promise<Plan | undefined>} */
-  #request(isDryRun) {
+  /**
+   * Shows the plan or the question, and returns the plan.
+   * @param {boolean} isDryRun @param {() => void} [oncommit] Is called when it is too late to cancel.
+   * @returns {Promise<Plan | undefined>}
+   */
+  #request(isDryRun, oncommit) {
     const done = this.#queue.then(async () => {
       const path = await this.path;
       if (this.#isClosed) return undefined;
       const line = h("span", {}, "Reading the file.");
       const showProgress = () =>
         get(path).then(
-          ({ rows }) => fill(line, `Reading row ${count(rows)}.`),
+          ({ rows, isCommitting }) => {
+            fill(line, isCommitting ? "Writing the rows." : `Reading row ${count(rows)}.`);
+            if (isCommitting && line.isConnected && !this.#isClosed) oncommit?.();
+          },
           () => {},
         );
       const timer = setInterval(showProgress, PROGRESS_INTERVAL);
       this.#status.replaceChildren(line);
+      this.#isReading = true;
       try {
         const reply = await send("POST", `${path}/load`, {
           options: this.#options,
@@ -140,6 +162,7 @@ class LoadDialog {
         this.#isReviewed = !reply.question;
         return reply.question ? undefined : reply;
       } finally {
+        this.#isReading = false;
         clearInterval(timer);
         fill(this.#status);
       }
@@ -168,22 +191,26 @@ class LoadDialog {
     this.#outcome.prepend(this.#failure);
   }
 
-  /** @param {AbortSignal} signal */
-  async #load(signal) {
+  /** @param {AbortSignal} signal @param {() => void} commit */
+  async #load(signal, commit) {
     await this.#queue;
-    const plan = this.#isReviewed ? await this.#request(false) : undefined;
+    signal.throwIfAborted();
+
+    // The request is not aborted, because its response tells whether the rows were written.
+    const plan = this.#isReviewed ? await this.#request(false, commit) : undefined;
     if (!plan)
       throw new Error("nothing is loaded yet; look at the question or the columns above first");
 
-    const { name, query, counts } = plan;
-    const next = query
-      ? address(["sql"], { query, dialect: "postgres", from: "earliest", chart: "bars" })
-      : address(["topics", name]);
-    if (!signal.aborted) go(next);
-    if (plan.summary) return plan.summary;
+    if (!this.#isClosed) this.#showResult(plan);
+    return (signal.aborted ? "It was too late to cancel. " : "") + summaryOf(plan);
+  }
 
-    const known = counts.known > 0 ? `, which had ${count(counts.known)} already` : "";
-    return `Loaded ${counted(counts.written, "row")} into ${name}${known}. Rejected ${counted(counts.rejected, "row")}.`;
+  /** @param {Plan} plan */
+  #showResult({ name, query }) {
+    if (!query) return go(address(["topics", name]));
+
+    const chart = query.includes(" GROUP BY ") ? "bars" : "figure.-1";
+    go(address(["sql"], { query, dialect: "postgres", from: "earliest", chart }));
   }
 
   /** @param {string} option @param {string} value */
