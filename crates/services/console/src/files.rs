@@ -28,7 +28,7 @@ const FILES: &[(&str, &str)] = files! {
         "router.js" "schemas/diff.js" "schemas/register.js" "schemas/subject.js" "schemas/view.js"
         "security/acls.js" "security/audit.js" "security/quotas.js" "security/users.js" "security/view.js" "sql.js"
         "styles/frame.css" "styles/parts.css" "styles/views.css" "topics/actions.js" "topics/configs.js"
-        "topics/deleted.js" "topics/iceberg.js" "topics/load.js" "connectors/database.js"
+        "topics/deleted.js" "topics/iceberg.js" "topics/load.js" "topics/load-destination.js" "connectors/database.js"
         "connectors/managed.js" "flow/bundles.js" "relations/actions.js" "relations/directory.js"
         "relations/links.js" "relations/load.js" "relations/relation.js" "relations/rows.js"
         "relations/tabs.js" "relations/view.js"

@@ -1,11 +1,12 @@
 /** The dialog that turns a file into a table or a stream. The server reads the file, as `mainstem load` does. */
 import { explain, get, send, sendBytes, setup, url } from "../api.js";
-import { address, go } from "../router.js";
+import { address, go, visit } from "../router.js";
 import { ask, toast } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { field, fieldRow, input, select, textArea } from "../ui/form.js";
 import { bytes, count, counted, pairs } from "../ui/format.js";
 import { button, callout, codeBlock, withCode } from "../ui/layout.js";
+import { Destination } from "./load-destination.js";
 
 const PART_BYTES = 4 * 2 ** 20;
 const PROGRESS_INTERVAL = 500;
@@ -17,9 +18,9 @@ const TARGETS = [
 const TYPES = ["text", "number", "date", "timestamp", "boolean"];
 
 /** @typedef {{ message: string, option: string, choices: { value: string, label: string }[] }} Question */
-/** @typedef {{ field: string, type: string, notes: string[] }} Column */
+/** @typedef {{ field: string, name: string, type: string, notes: string[] }} Column */
 /** @typedef {{ written: number, known: number, rejected: number }} Counts */
-/** @typedef {{ name: string, columns: Column[], notes: string[], preview: string[], counts: Counts, rejections: string[], query: string | null, isTable: boolean, summary: string | null }} Plan */
+/** @typedef {{ name: string, file: string, columns: Column[], notes: string[], preview: string[], counts: Counts, rejections: string[], query: string | null, isTable: boolean, summary: string | null }} Plan */
 
 export function chooseFile() {
   const chooser = input({ type: "file" });
@@ -46,6 +47,7 @@ class LoadDialog {
   #outcome = h("div", { class: "stack load-plan" });
   #more = textArea("", { placeholder: "separator=;", rows: 2, onchange: () => this.#review() });
   #target = select(TARGETS, "table", { onchange: () => this.#changeTarget() });
+  #destination = new Destination(() => this.#review());
   /** The options by their names, and each type by its column. @type {Map<string, [string, string]>} */
   #chosen = new Map();
   /** The server takes one request for a file at a time. @type {Promise<unknown>} */
@@ -69,6 +71,7 @@ class LoadDialog {
     // The columns depend on the table of that name.
     name.onchange = () => {
       this.#chosen.delete("deletions");
+      this.#destination.reset();
       this.#review();
     };
     const target = setup.hasSql ? [field("Load into", this.#target)] : [];
@@ -81,7 +84,14 @@ class LoadDialog {
     );
     ask({
       title: `Load ${this.file.name}`,
-      body: [field("Name", name), ...target, this.#status, this.#outcome, more],
+      body: [
+        field("Name", name),
+        ...target,
+        this.#destination.element,
+        this.#status,
+        this.#outcome,
+        more,
+      ],
       confirm: "Load",
       command: () => [
         "load",
@@ -110,11 +120,15 @@ class LoadDialog {
   #changeTarget() {
     for (const option of ["time", "existing", "deletions", "rejections"])
       this.#chosen.delete(option);
+    this.#destination.reset();
     this.#review();
   }
 
   get #options() {
-    return [...[...this.#chosen.values()].filter(([, value]) => value), ...pairs(this.#more.value)];
+    const chosen = [...this.#chosen.values()].filter(([, value]) => value);
+    const decided = new Map(this.#destination.options);
+    const others = [...chosen, ...pairs(this.#more.value)];
+    return [...others.filter(([option]) => !decided.has(option)), ...decided];
   }
 
   async #upload() {
@@ -154,6 +168,10 @@ class LoadDialog {
           isDryRun,
           prefersTable: this.#prefersTable,
         });
+        this.#isReading = false;
+        if (isDryRun && !reply.question)
+          await this.#destination.update(reply, new Map(this.#options));
+
         this.#outcome.replaceChildren();
         fill(
           this.#outcome,
@@ -195,6 +213,8 @@ class LoadDialog {
   async #load(signal, commit) {
     await this.#queue;
     signal.throwIfAborted();
+    if (this.#destination.awaitsChoice)
+      throw new Error("nothing is loaded yet; choose above whether to replace rows or to add them");
 
     // The request is not aborted, because its response tells whether the rows were written.
     const plan = this.#isReviewed ? await this.#request(false, commit) : undefined;
@@ -208,6 +228,12 @@ class LoadDialog {
   /** @param {Plan} plan */
   #showResult({ name, query }) {
     if (!query) return go(address(["topics", name]));
+
+    // A live result on the screen follows the table by itself.
+    const isLive = document.querySelector('main.sql .status[data-state="running"]') !== null;
+    if (isLive && this.#destination.isExistingTable) return;
+    // The address has the value and the title that were chosen for this query.
+    if (new URLSearchParams(location.search).get("query") === query) return visit();
 
     const chart = query.includes(" GROUP BY ") ? "bars" : "figure.-1";
     go(address(["sql"], { query, dialect: "postgres", from: "earliest", chart }));
