@@ -43,7 +43,7 @@ export type Overview = {
   internalGroups: number;
   underReplicated: number;
   offline: number;
-  hasDemo: boolean;
+  hasDemoTopic: boolean;
   busiest: { name: string; rate: Maybe; records: Maybe; isEstimate: boolean }[];
   slowest: { id: string; pace: Pace }[];
   chart: Chart;

@@ -21,7 +21,7 @@ const FILES: &[(&str, &str)] = files! {
         "api.js" "app.js" "brokers/view.js" "connectors/connect.js" "connectors/connector.js"
         "connectors/dead-letters.js" "connectors/form.js" "connectors/pasted.js" "connectors/view.js" "flow/graph.js"
         "flow/layout.js" "flow/load.js" "flow/view.js" "groups/columns.js" "groups/group.js" "groups/reset.js"
-        "groups/view.js" "health.js" "login.js" "overview/demo.js" "overview/demo-statements.js" "overview/view.js" "records/browser.js" "records/controls.js"
+        "groups/view.js" "health.js" "login.js" "overview/demo.js" "overview/demo-parts.js" "overview/demo-statements.js" "overview/view.js" "records/browser.js" "records/controls.js"
         "records/export.js" "records/lines.js" "records/produce.js" "records/row.js" "records/search.js"
         "clusters.js" "connectors/format.js" "connectors/plugins.js" "records/bytes.js" "records/columns.js"
         "records/fields.js" "records/form.js" "records/import.js" "records/placement.js" "records/replay.js" "records/template.js"

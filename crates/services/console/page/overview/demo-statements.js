@@ -26,17 +26,21 @@ export function pipeline(database) {
       INTO JDBC (url = 'sqlite:${database.replaceAll("'", "''")}');`;
 }
 
-/** Without CASCADE, it fails rather than drop what somebody has built on the demo. */
+/** The relations of the pipeline, as the server lists them. */
+export const RELATIONS = ["customers", "orders", "spending", "revenue", "report"].map(
+  (name) => `demo.${name}`,
+);
+
+/** The source of the customers goes last, because it says that the pipeline exists. */
 export const DROP_PIPELINE = `
   DROP SINK IF EXISTS demo.report;
   DROP MATERIALIZED VIEW IF EXISTS demo.revenue DELETE TOPIC;
   DROP VIEW IF EXISTS demo.spending;
   DROP SOURCE IF EXISTS demo.orders;
-  DROP SOURCE IF EXISTS demo.customers;
-  DROP SCHEMA IF EXISTS demo;`;
+  DROP SOURCE IF EXISTS demo.customers;`;
 
 /** Kind, name and definition, in the order of their creation. */
-const KSQL_OBJECTS = [
+export const KSQL_OBJECTS = [
   [
     "TABLE",
     "demo_customers",
@@ -65,7 +69,3 @@ const KSQL_OBJECTS = [
 export const KSQL_PIPELINE = KSQL_OBJECTS.map(
   ([kind, name, definition]) => `CREATE ${kind} IF NOT EXISTS ${name} ${definition};`,
 ).join("\n");
-
-export const DROP_KSQL_PIPELINE = KSQL_OBJECTS.toReversed()
-  .map(([kind, name]) => `DROP ${kind} IF EXISTS ${name};`)
-  .join("\n");

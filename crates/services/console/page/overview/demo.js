@@ -1,46 +1,50 @@
-/** Creates and removes a demo: generated orders and customers, and SQL that adds them up. It uses the public APIs only. */
+/** Creates and removes a demo: generated orders and customers, and SQL that adds them up. */
 /** @import { Overview } from "../types.js" */
-import { Failure, explain, get, runSql, send, setup, url } from "../api.js";
+import { get, runSql, send, setup, url } from "../api.js";
 import { address, go } from "../router.js";
 import { announce, ask } from "../ui/dialog.js";
-import { fill, h } from "../ui/dom.js";
-import { button, callout } from "../ui/layout.js";
-import { DROP_KSQL_PIPELINE, DROP_PIPELINE, KSQL_PIPELINE, pipeline } from "./demo-statements.js";
+import { h } from "../ui/dom.js";
+import { button } from "../ui/layout.js";
+import { whileBusy } from "../ui/running.js";
+import { CONNECTORS, demoConnectors, removeDemo } from "./demo-parts.js";
+import { KSQL_PIPELINE, pipeline } from "./demo-statements.js";
 
 /** In milliseconds. */
 const SCHEMA_TIMEOUT = 60_000;
 
-/** Each has a topic of its own name. */
-const CONNECTORS = {
-  demo_customers: { quickstart: "shop_customers", "max.interval": "0", iterations: "40" },
-  demo_orders: { quickstart: "shop_orders", "max.interval": "200" },
-};
-
-/** @param {Promise<unknown>} request */
-function unlessMissing(request) {
-  return request.catch((error) => {
-    if (!(error instanceof Failure && error.status === 404)) throw error;
-  });
-}
-
 /** @param {string} statements */
 async function create(statements) {
+  // An earlier attempt may have started some.
+  const started = await demoConnectors();
+  const missing = Object.keys(CONNECTORS).filter((name) => !started.includes(name));
+
   const { topics } = await get("api/topics");
-  for (const [name, settings] of Object.entries(CONNECTORS)) {
-    const exists = topics.some((/** @type {{ name: string }} */ topic) => topic.name === name);
-    // The customers are written only once.
-    const configs = name === "demo_customers" ? { "retention.ms": "-1" } : {};
-    if (!exists) await send("POST", "api/topics", { name, partitions: 3, configs });
+  const taken = topics.find((/** @type {{ name: string }} */ it) => missing.includes(it.name));
+  if (taken) throw new Error(`the demo needs the name ${taken.name}, which a topic has already`);
+
+  for (const name of missing) await startConnector(name);
+  await awaitSchemas();
+  await runSql(statements);
+}
+
+/** Creates a connector with its topic, or neither. @param {string} name */
+async function startConnector(name) {
+  // The customers are written only once.
+  const configs = name === "demo_customers" ? { "retention.ms": "-1" } : {};
+  await send("POST", "api/topics", { name, partitions: 3, configs });
+
+  try {
     await send("PUT", url`connect/${setup.connect[0]}/connectors/${name}/config`, {
       "connector.class": "io.confluent.kafka.connect.datagen.DatagenConnector",
       "kafka.topic": name,
       "key.converter": "org.apache.kafka.connect.storage.StringConverter",
       "value.converter": "io.confluent.connect.avro.AvroConverter",
-      ...settings,
+      ...CONNECTORS[name],
     });
+  } catch (error) {
+    await send("DELETE", url`api/topics/${name}`);
+    throw error;
   }
-  await awaitSchemas();
-  await runSql(statements);
 }
 
 /** SQL would register schemas of its own, and those of the connectors would then be refused. */
@@ -53,51 +57,21 @@ async function awaitSchemas() {
   throw new Error("the connectors of the demo write no records; the page Connectors says why");
 }
 
-async function remove() {
-  // Beside the demo in ksqlDB's dialect, a schema of this name would be somebody's own.
-  const [{ rows }] = await send("POST", "sql/ksql?adhoc=true", { ksql: "SHOW SOURCES;" });
-  const hasPipeline = rows.some(
-    (/** @type {string[]} */ [name, , topic]) =>
-      name === "demo.customers" && topic === "demo_customers",
-  );
-  if (hasPipeline) await runSql(DROP_PIPELINE);
-  await runSql(DROP_KSQL_PIPELINE);
-
-  for (const name of Object.keys(CONNECTORS)) {
-    // Without its offsets, a connector of the same name begins again.
-    const path = url`connect/${setup.connect[0]}/connectors/${name}`;
-    await unlessMissing(send("PUT", `${path}/stop`).then(() => send("DELETE", `${path}/offsets`)));
-    await unlessMissing(send("DELETE", path));
-  }
-
-  // The topic of the orders goes last, because it says that there is a demo.
-  for (const name of ["demo_totals", "demo_sales", "demo_customers", "demo_orders"]) {
-    await unlessMissing(send("DELETE", url`registry/subjects/${name}-value`));
-    await unlessMissing(send("DELETE", url`api/topics/${name}`));
-  }
-  return "The demo was removed.";
-}
-
 export function demoOffer() {
   const problem = h("div");
   let isBusy = false;
 
   /** @param {HTMLElement} pressed @param {string} statements */
   const start = async (pressed, statements) => {
+    // The other button may be at work.
     if (isBusy) return;
     isBusy = true;
-    pressed.ariaBusy = "true";
-    fill(problem);
-
-    try {
+    await whileBusy(pressed, problem, async () => {
       await create(statements);
       announce("The demo is running.");
       if (element.isConnected) go(address(["flow"]));
-    } catch (error) {
-      fill(problem, callout("bad", explain(error)));
-    }
+    });
     isBusy = false;
-    pressed.ariaBusy = null;
   };
 
   /** @type {HTMLElement} */
@@ -131,7 +105,7 @@ export function demoOffer() {
   const body = h(
     "p",
     {},
-    "This deletes the demo's topics with their records, and its connectors, schemas and SQL objects. A sink's file stays in the data folder.",
+    "This deletes the demo's topics with their records, and its connectors, schemas, SQL objects and SQLite file. If something of yours reads them, nothing is deleted.",
   );
   const askToRemove = () =>
     ask({
@@ -139,17 +113,24 @@ export function demoOffer() {
       body,
       confirm: "Remove the demo",
       isDestructive: true,
-      run: remove,
+      run: removeDemo,
     });
   const removal = button("Remove the demo", askToRemove, { hidden: true });
   return {
     element,
     removal,
     /** @param {Overview} overview */
-    update({ topics, hasDemo }) {
-      const isStarting = isBusy || (hasDemo && problem.hasChildNodes());
+    update({ topics, hasDemoTopic }) {
+      const isStarting = isBusy || (hasDemoTopic && problem.hasChildNodes());
       element.hidden = !setup.offersDemo || (topics > 0 && !isStarting);
-      removal.hidden = !setup.offersDemo || !hasDemo;
+
+      // Only the connectors tell whether that topic is the demo's. The next update asks again.
+      if (!setup.offersDemo || !hasDemoTopic) removal.hidden = true;
+      else if (removal.hidden)
+        demoConnectors().then(
+          (names) => (removal.hidden = names.length === 0),
+          () => {},
+        );
     },
   };
 }

@@ -91,7 +91,7 @@ pub(super) async fn overview(access: Access) -> Reply {
         "internalGroups": visible.groups.iter().filter(|it| super::groups::is_internal(&access, it)).count(),
         "underReplicated": partitions().filter(|it| it.isr.len() < it.replicas.len()).count(),
         "offline": partitions().filter(|it| it.leader.is_none()).count(),
-        "hasDemo": visible.topic_names.contains("demo_orders"),
+        "hasDemoTopic": visible.topic_names.contains("demo_orders") || visible.topic_names.contains("demo_customers"),
         "busiest": Vec::from_iter(
             busiest.map(|(name, rate, records, is_estimate)| {
                 json!({ "name": &***name, "rate": rate, "records": records, "isEstimate": is_estimate })
