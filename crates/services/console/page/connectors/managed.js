@@ -2,6 +2,7 @@
 /** @import { ConnectorStatus, TableStatus } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
 import { runSql, setup } from "../api.js";
+import { runDrop } from "../relations/load.js";
 import { address, go } from "../router.js";
 import { ask } from "../ui/dialog.js";
 import { h } from "../ui/dom.js";
@@ -115,7 +116,7 @@ export function dropManaged({ type, sql_name: name }) {
     confirm: `Drop ${kind}`,
     isDestructive: true,
     run: async (signal) => {
-      await runSql(`DROP ${kind} ${name};`, signal);
+      await runDrop(`DROP ${kind} ${name};`, signal);
       go(address(["connectors"]));
       return `The ${kind} ${name} was dropped.`;
     },

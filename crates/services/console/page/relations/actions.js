@@ -6,7 +6,7 @@ import { ask, toast } from "../ui/dialog.js";
 import { h } from "../ui/dom.js";
 import { field, input, textArea } from "../ui/form.js";
 import { action, codeBlock } from "../ui/layout.js";
-import { loadDefinition, loadDirectory, runStatement } from "./load.js";
+import { loadDefinition, loadDirectory, runDrop, runStatement } from "./load.js";
 
 /** @typedef {(warnings: string[]) => unknown} Warn Shows the warnings of a statement. */
 
@@ -148,7 +148,7 @@ function drop(relation) {
     isDestructive: true,
     typed: title,
     run: async (signal) => {
-      const { message, warnings } = await runStatement(statement, signal);
+      const { message, warnings } = await runDrop(statement, signal);
       go(address(["relations"]));
       return [message, ...warnings.map(explain)].join(" ");
     },

@@ -50,6 +50,15 @@ export async function runStatement(ksql, signal) {
   };
 }
 
+/** Runs a DROP that the person cannot edit, so the server's hint to add CASCADE is of no use. @param {string} statement @param {AbortSignal} signal */
+export function runDrop(statement, signal) {
+  return runStatement(statement, signal).catch((/** @type {Error} */ error) => {
+    if (error instanceof Failure)
+      error.message = error.message.replace(/\nAdd CASCADE.*/, ". Drop that first.");
+    throw error;
+  });
+}
+
 /** Returns its CREATE, and the SET of its time zone unless that is UTC. @param {Relation} relation @param {AbortSignal} signal */
 export async function loadDefinition({ name, kind }, signal) {
   const statements = (await runStatement(`SHOW CREATE ${name};`, signal)).rows.flat();
