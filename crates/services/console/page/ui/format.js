@@ -120,7 +120,7 @@ export function shell(parts) {
     .join(" ");
 }
 
-export { csvLine } from "../../../sql/page/sql/files.js";
+export { FORMULA_NOTICE, csvLine } from "../../../sql/page/sql/files.js";
 
 /** Reads lines of `name=value`. @param {string} text @returns {[string, string][]} */
 export function pairs(text) {

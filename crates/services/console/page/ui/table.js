@@ -2,7 +2,7 @@
 /** @import { Content } from "./dom.js" */
 import { remember } from "../router.js";
 import { arrange, download, fill, h } from "./dom.js";
-import { UNKNOWN, count, csvLine } from "./format.js";
+import { FORMULA_NOTICE, UNKNOWN, count, csvLine } from "./format.js";
 import { icon } from "./icons.js";
 import { button } from "./layout.js";
 
@@ -92,7 +92,7 @@ export class Table {
       );
       download(`${name}.csv`, ["\ufeff", csvLine(columns.map((column) => column.title)), ...lines]);
     };
-    return button("Export CSV", save, { icon: "download" });
+    return button("Export CSV", save, { icon: "download", title: FORMULA_NOTICE });
   }
 
   /** @param {number} index */
