@@ -105,27 +105,42 @@ for (const width of [1360, 360]) {
     await drop(`Sales ${width}.csv`, SALES);
     await ui.press("day first");
     await ui.seen(/line 4: the row has 1 columns/);
+    if (width === 360)
+      await ui.dialog.getByLabel("Replace or add").selectOption("Create the table sales_360");
     await ui.look("load-plan");
     await ui.confirm("Load");
 
-    await drawn("East · total: 1299.99");
+    await drawn("East · sum_amount: 1299.99");
     const [east, west] = await page.$$eval("figure rect", (bars) =>
       bars.map((bar) => bar.getAttribute("height")),
     );
     assert.equal((east / west).toFixed(3), (1299.99 / 805).toFixed(3));
-    assert.equal(await downloaded("CSV"), '"region","total"\r\n"East",1299.99\r\n"West",805\r\n');
-    assert.deepEqual(JSON.parse(await downloaded("JSON"))[1], { region: "West", total: 805 });
+    assert.equal(
+      await downloaded("CSV"),
+      '"region","row_count","sum_amount"\r\n"East",2,1299.99\r\n"West",2,805\r\n',
+    );
+    assert.deepEqual(JSON.parse(await downloaded("JSON"))[1], {
+      region: "West",
+      row_count: 2,
+      sum_amount: 805,
+    });
 
     await ui.press("Keep up to date");
     const statement = ui.dialog.getByLabel("Statement");
-    await statement.fill((await statement.inputValue()).replace("kept_result", `kept_${width}`));
+    await statement.fill(
+      (await statement.inputValue()).replace(`sales_${width}_result`, `kept_${width}`),
+    );
     await ui.look("load-keep");
     await ui.confirm("Create");
-    await drawn("West · total: 805");
+    await drawn("West · sum_amount: 805");
     await sql(`INSERT INTO sales_${width} (region, amount) VALUES ('West', 0.25);`);
-    await drawnOnly("East · total: 1299.99", "West · total: 805.25");
+    await drawnOnly("East · sum_amount: 1299.99", "West · sum_amount: 805.25");
     await sql(`INSERT INTO sales_${width} (region, amount) VALUES ('North', 2000);`);
-    await drawnOnly("North · total: 2000", "East · total: 1299.99", "West · total: 805.25");
+    await drawnOnly(
+      "North · sum_amount: 2000",
+      "East · sum_amount: 1299.99",
+      "West · sum_amount: 805.25",
+    );
     await ui.look("load-bars");
 
     await page.locator("select[name=kind]").selectOption("figure");
@@ -143,7 +158,7 @@ test("a corrected file changes its table, and a large loss is asked about", asyn
   await ui.press("Load", ui.dialog);
   await ui.press("replace them");
   await ui.confirm("Load");
-  await drawnOnly("North · total: 2000", "East · total: 7.5", "West · total: 0.25");
+  await drawnOnly("North · sum_amount: 2000", "East · sum_amount: 7.5", "West · sum_amount: 0.25");
 });
 
 test("a row that leaves a view leaves its chart and its table", async () => {
@@ -279,7 +294,7 @@ test("a link changes nothing", async () => {
     page.waitForResponse(/console\/check/),
     follow("DROP MATERIALIZED VIEW kept_360;", "bars"),
   ]);
-  await page.locator('.answers[aria-busy="false"]').waitFor();
+  await ui.seen("A link runs only queries.");
   await new Client(dev.console).send("POST", "sql/ksql", { ksql: "DESCRIBE kept_360;" });
 });
 

@@ -193,6 +193,8 @@ test("a view skips its failing rows, and its topic takes no records", async () =
   await ui.confirm("Skip rows");
   await row("Oslo 20");
   assert.equal(await page.getByRole("row", { name: /^Porto/ }).count(), 0);
+  await page.getByRole("button", { name: "Skip failing rows" }).waitFor({ state: "detached" });
+  await page.locator(".figures dd.good", { hasText: "Running" }).waitFor();
 
   await ui.visit("topics/each_item");
   await ui.seen("the history of the materialized view each_item");

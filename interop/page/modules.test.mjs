@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { described, typeText } from "../../crates/services/sql/page/sql/entities.js";
-import { mayHaveSecret } from "../../crates/services/sql/page/sql/history.js";
 import { LiveRows } from "../../crates/services/sql/page/sql/live-rows.js";
 import { indented } from "../../crates/services/sql/page/sql/row.js";
 import { Rows, cells, readable } from "../../crates/services/sql/page/sql/rows.js";
+import { withoutSecrets } from "../../crates/services/sql/page/sql/secrets.js";
 import { literal, quoted, statementAt, tokens } from "../../crates/services/sql/page/sql/tokens.js";
 
 test("rows are cut into cells without reading their numbers", () => {
@@ -40,12 +40,28 @@ test("the history keeps nothing that the server takes for a secret", () => {
     "url = 'https://h/hooks/k3j9x0qpw7zmd1ab'",
     "url = 'https://h/run?code=x'",
   ]) {
-    assert.ok(mayHaveSecret(sink(option)), option);
+    assert.equal(withoutSecrets(sink(option)), sink(option.replace(/'[^']*'$/, "'[hidden]'")));
   }
   for (const option of ["key = 'id'", "password = SECRET 'env:A'", "url = 'https://h:80/orders'"]) {
-    assert.ok(!mayHaveSecret(sink(option)), option);
+    assert.equal(withoutSecrets(sink(option)), sink(option));
   }
-  assert.ok(!mayHaveSecret("SELECT * FROM trades WHERE token = 'ETH'"));
+});
+
+test("a draft loses only the values of secret options", () => {
+  for (const sql of [
+    "SELECT * FROM trades WHERE token = 'ETH'",
+    "CREATE VIEW p AS SELECT * FROM posts WHERE is_private = false AND (token = 'ETH');",
+    "UPDATE usage SET tokens = 0; -- don't",
+    "CREATE SINK s FROM (SELECT * FROM t WHERE token = 'a') INTO HTTP (password = SECRET_VALUE);",
+    "CREATE SINK CONNECTOR c WITH (delete.enabled = 'true', connection.password = SECRET_VALUE);",
+    "SELECT 1\nALTER SOURCE s SET (password = SECRET_VALUE",
+    "-- password = SECRET_VALUE\nSELECT 1; SET 'sasl.jaas.config' = SECRET_VALUE;",
+  ]) {
+    for (const secret of ["'it''s'", "$$x;y$$", "E'a\\'b'", "hunter2"]) {
+      const withValue = (value) => sql.replaceAll("SECRET_VALUE", () => value);
+      assert.equal(withoutSecrets(withValue(secret)), withValue("'[hidden]'"));
+    }
+  }
 });
 
 test("times are readable", () => {
@@ -81,6 +97,13 @@ test("the cursor chooses its statement", () => {
   assert.equal(at(sql.indexOf("';'")), "SELECT ';' FROM a;");
   assert.equal(at(sql.length), "DROP");
   assert.deepEqual(statementAt("a; ", 3), { start: 0, end: 2 });
+  for (const whole of [
+    "SELECT $$a;b$$;",
+    "SELECT $f$a;$$;b$f$;",
+    "SELECT E'\\';';",
+    "SELECT $1, a$b$c;",
+  ])
+    assert.deepEqual(statementAt(`${whole} SELECT 2;`, 0), { start: 0, end: whole.length });
   assert.deepEqual(statementAt("", 0), { start: 0, end: 0 });
 });
 

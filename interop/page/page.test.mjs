@@ -1,6 +1,7 @@
 // The page for SQL in a real Chromium, as people use it: with keys, and by what they see.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { after, before, test } from "node:test";
 import { SOON, Server, axe, browser } from "./server.mjs";
@@ -171,6 +172,43 @@ test("what was typed and what ran survive a reload", async () => {
   // The statement is written when the dialog goes, a moment after it has lost its role.
   await page.locator("dialog").waitFor({ state: "detached" });
   assert.equal(await editor().inputValue(), "-- a draft\n\nLIST TOPICS;");
+});
+
+test("a reload takes only the secrets out of the editor", async () => {
+  const text = (password) => `CREATE VIEW p AS SELECT * FROM posts WHERE is_private = false;
+UPDATE usage SET tokens = 0;
+CREATE SINK s FROM p INTO JDBC (user = 'ada', password = '${password}');`;
+  await editor().fill(text("hunter2"));
+  await page.reload();
+  assert.equal(await editor().inputValue(), text("[hidden]"));
+});
+
+/** Returns the name and the lines of the result's CSV file. */
+async function downloadCsv() {
+  const button = answers().getByRole("button", { name: "CSV" });
+  const [download] = await Promise.all([page.waitForEvent("download"), button.click()]);
+  const text = readFileSync(await download.path(), "utf8");
+  return { name: download.suggestedFilename(), lines: text.trimEnd().split("\r\n") };
+}
+
+test("a download has every row, also beyond those of the page", async () => {
+  const total = 250_000;
+  await run(`SELECT n FROM generate_series(1, ${total}) AS n;`);
+  await answers().getByText("These are only the first rows.").waitFor();
+  await seen("100,000 rows");
+
+  const { name, lines } = await downloadCsv();
+  assert.equal(name, "result.csv");
+  assert.equal(lines.length, 1 + total);
+  assert.ok(lines.slice(1).every((line, index) => line === `${index + 1}`));
+});
+
+test("a download has time zones, and explains its apostrophes", async () => {
+  await run("SELECT '2027-01-01 10:00+02'::timestamptz AS sent, '+41 79' AS phone;");
+  await seen("+41 79");
+  const { lines } = await downloadCsv();
+  assert.equal(lines[1], `"2027-01-01 08:00:00+00","'+41 79"`);
+  await answers().getByText("gets an apostrophe").waitFor();
 });
 
 test("a result without its end is read again", async () => {

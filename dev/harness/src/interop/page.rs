@@ -34,6 +34,7 @@ pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
         "console/pages",
         "console/daily",
         "console/load",
+        "console/pipelines",
         "console/relations",
         "console/first-screens",
         "console/kafka",

@@ -1456,6 +1456,7 @@ const SUITES: &[Suite] = &[
         short_form: &[
             "page/modules.test.mjs::",
             "page/page.test.mjs::rows appear as they arrive",
+            "page/page.test.mjs::a reload takes only the secrets",
             "page/page.test.mjs::a result without its end",
             "page/page.test.mjs::the download of a failed query",
             "page/page.test.mjs::text of records stays text",
@@ -1479,6 +1480,7 @@ const SUITES: &[Suite] = &[
             "console/load.test.mjs::",
             "console/pages.test.mjs::one click starts the demo",
             "console/pages.test.mjs::a topic is created",
+            "console/pipelines.test.mjs::",
             "console/relations.test.mjs::a sink that is behind",
             "console/rights.test.mjs::a password begins a session",
             "console/rights.test.mjs::a stranger gets nothing",
