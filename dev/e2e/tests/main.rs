@@ -1,6 +1,7 @@
 //! Behaviours of the broker as a client sees them; see the crate's documentation.
 #![allow(clippy::unwrap_used)]
 
+mod absence;
 mod acls;
 mod admin;
 mod admin_port;

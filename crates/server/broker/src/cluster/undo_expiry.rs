@@ -10,13 +10,17 @@ const INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) async fn run(node: Arc<NodeContext>, voter: Quorum) {
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let Some(now_ms) = node.clock.expiry_ms() else {
+        let Some(expiry) = node.clock.expiry() else {
             continue;
         };
-        if !voter.is_leader() || expire(&node.image(), now_ms).records.is_empty() {
+        let now_ms = expiry.now_ms;
+        let longest_ms = expiry.longest_limit_ms();
+
+        if !voter.is_leader() || expire(&node.image(), now_ms, longest_ms).records.is_empty() {
             continue;
         }
-        if let Err(error) = voter.decide(move |image| Ok(expire(image, now_ms))).await {
+        let expired = voter.decide(move |image| Ok(expire(image, now_ms, longest_ms)));
+        if let Err(error) = expired.await {
             tracing::warn!(%error, "deleted topics are kept beyond their time");
         }
     }

@@ -2,7 +2,8 @@
 //!
 //! Retention, compaction and every expiry compare stored times with the clock. One that is a month
 //! ahead would empty every log that its node leads, on all replicas. So they all ask
-//! [`Clock::expiry_ms`], which has a time only while the clock is trusted (see [`trust`]).
+//! [`Clock::expiry_ms`], which has a time only while the clock is trusted (see [`trust`]). Those
+//! on which a deadline for erasure depends ask [`Clock::expiry`], so that they wait less.
 //! `cluster::clocks` brings the clocks of the other nodes.
 //!
 //! A clock is kept as its *base*: what it showed when this process began, going by the monotonic
@@ -29,6 +30,32 @@ const UNKNOWN: i64 = i64::MIN;
 pub(crate) struct Reading {
     pub node: NodeId,
     pub time_ms: i64,
+}
+
+/// The time by which old things may be deleted, and for which time limits it is good.
+///
+/// A node that waits to trust its clock still knows how long it has waited. Whatever is from before
+/// that wait has really passed each shorter limit, however wrong the clock is. So the wait never
+/// outlasts a deadline for erasure.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Expiry {
+    pub now_ms: i64,
+    /// It is [`Duration::MAX`] for a trusted clock.
+    pub longest_limit: Duration,
+}
+
+impl Expiry {
+    pub(crate) fn allows(self, limit: Duration) -> bool {
+        limit <= self.longest_limit
+    }
+
+    pub(crate) fn is_trusted(self) -> bool {
+        self.allows(Duration::MAX)
+    }
+
+    pub(crate) fn longest_limit_ms(self) -> i64 {
+        i64::try_from(self.longest_limit.as_millis()).unwrap_or(i64::MAX)
+    }
 }
 
 #[derive(Debug)]
@@ -68,6 +95,23 @@ impl Clock {
         let now_ms = clock::now_ms();
         let base = self.base_of(now_ms);
         self.trust.lock().covers(base).then_some(now_ms)
+    }
+
+    /// Like [`Self::expiry_ms`], but it also has a time while a node that is alone waits.
+    pub(crate) fn expiry(&self) -> Option<Expiry> {
+        let now_ms = clock::now_ms();
+        let base = self.base_of(now_ms);
+
+        let trust = self.trust.lock();
+        let longest_limit = if trust.covers(base) {
+            Duration::MAX
+        } else {
+            trust.waited(base, Instant::now())?
+        };
+        Some(Expiry {
+            now_ms,
+            longest_limit,
+        })
     }
 
     pub(crate) fn reading(&self) -> Reading {

@@ -22,7 +22,7 @@ pub(crate) use schedule::Problem;
 
 use crate::{
     cluster::lease::Lease,
-    context::{NodeContext, internal_topics::SHARE_TOPIC, tasks},
+    context::{NodeContext, clock::Expiry, internal_topics::SHARE_TOPIC, tasks},
     partitions::topics::Topics,
 };
 use base::{ByteCount, ColdSort, TopicId};
@@ -375,9 +375,11 @@ impl Cleaning {
             }
 
             // A round removes tombstones by the clock, and notes until when others stay.
-            while let Some(now_ms) = replicas.node.clock.expiry_ms() {
-                if due.needs_scan() {
-                    due = self.scan_on_thread(replicas.clone(), now_ms).await;
+            while let Some(expiry) = replicas.node.clock.expiry() {
+                let now_ms = expiry.now_ms;
+                // The last scan may be from before the clock has jumped.
+                if due.needs_scan() || !expiry.is_trusted() {
+                    due = self.scan_on_thread(replicas.clone(), expiry).await;
                 }
                 let Some(candidate) = due.next(&self) else {
                     break;
@@ -390,15 +392,16 @@ impl Cleaning {
         }
     }
 
-    async fn scan_on_thread(self: &Arc<Self>, replicas: Replicas, now_ms: i64) -> DueLogs {
+    async fn scan_on_thread(self: &Arc<Self>, replicas: Replicas, expiry: Expiry) -> DueLogs {
         let looking = self.clone();
-        let looked = tasks::blocking(&self.threads, move || looking.scan(&replicas, now_ms)).await;
+        let looked = tasks::blocking(&self.threads, move || looking.scan(&replicas, expiry)).await;
         self.shared.lock().has_failed = looked.as_ref().is_err_and(|error| error.is_panic());
         looked.unwrap_or_default()
     }
 
     /// Looks at all compacted logs. Returns those that are due and may be cleaned now.
-    fn scan(&self, replicas: &Replicas, now_ms: i64) -> DueLogs {
+    fn scan(&self, replicas: &Replicas, expiry: Expiry) -> DueLogs {
+        let now_ms = expiry.now_ms;
         let begun = Instant::now();
         let mut dirty = Vec::new();
         let mut candidates = Vec::new();
@@ -411,6 +414,10 @@ impl Cleaning {
             }
 
             let config = CompactionConfig::new(&topic.config);
+            if !expiry.allows(config.max_lag) {
+                continue;
+            }
+
             for (index, log) in topic.logs() {
                 // Its leader compacts it in the bucket.
                 if log.is_tiered() {
@@ -434,7 +441,9 @@ impl Cleaning {
                     Ok(Some(candidate)) if candidate.dirty_bytes() > 0 || candidate.is_due() => {
                         dirty.push(dirty_log(&candidate));
                         // After the look at the log: what can be cleaned was committed before.
-                        candidates.push(match replicas.are_all_in_sync(topic.id, index) {
+                        let may_forget = replicas.are_all_in_sync(topic.id, index)
+                            && expiry.allows(config.delete_retention);
+                        candidates.push(match may_forget {
                             true => candidate,
                             false => candidate.keeping_deletions(),
                         });

@@ -1,5 +1,5 @@
 //! Deletes what was kept for an undo: when its time is over, and before a disk fills.
-use crate::context::{NodeContext, live_settings, tasks};
+use crate::context::{NodeContext, clock::Expiry, live_settings, tasks};
 use ::metadata::MetadataImage;
 use base::ColdSort;
 use std::{sync::Arc, time::Duration};
@@ -72,14 +72,15 @@ pub(crate) fn sweep(node: &NodeContext, storage: &LogManager) {
     storage.note_time(node.now_ms());
 
     // Without a retention, the clock decides nothing.
-    let now_ms = match node.clock.expiry_ms() {
-        Some(now_ms) => now_ms,
-        None if retention_ms == 0 => node.now_ms(),
-        None => return,
-    };
+    let expiry = node.clock.expiry().unwrap_or_else(|| Expiry {
+        now_ms: node.now_ms(),
+        longest_limit: Duration::ZERO,
+    });
     for log in storage.logs() {
         let kept_ms = undo::controller::retention_ms(&image, &log.partition().topic, retention_ms);
-        purge_removed(&log, now_ms.saturating_sub(kept_ms));
+        if kept_ms <= expiry.longest_limit_ms() {
+            purge_removed(&log, expiry.now_ms.saturating_sub(kept_ms));
+        }
     }
 }
 

@@ -40,9 +40,9 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
         delay,
         log.log_retention_check_interval_ms,
         |storage, clock| {
-            let removed = match clock.expiry_ms() {
-                Some(now_ms) => storage.apply_retention(now_ms),
-                None => storage.apply_retention_by_size(clock.now_ms()),
+            let removed = match clock.expiry() {
+                Some(it) => storage.apply_retention_up_to(Some(it.longest_limit), it.now_ms),
+                None => storage.apply_retention_up_to(None, clock.now_ms()),
             };
             if removed > 0 {
                 tracing::info!(segments = removed, "retention removed segments");

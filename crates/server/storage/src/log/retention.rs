@@ -141,10 +141,16 @@ impl Log {
         self.delete_segments(self.config(), now_ms)
     }
 
-    /// Applies retention by size and by log start offset only.
-    pub(crate) fn delete_surplus_segments(&self, now_ms: i64) -> Result<usize, Error> {
+    /// Applies retention by size and by log start offset, and by time if that is at most `longest`.
+    pub(crate) fn delete_segments_up_to(
+        &self,
+        longest: Option<Duration>,
+        now_ms: i64,
+    ) -> Result<usize, Error> {
         let mut config = self.config();
-        config.retention_ms = None;
+        config.retention_ms = config
+            .retention_ms
+            .filter(|limit| longest.is_some_and(|longest| *limit <= longest));
         self.delete_segments(config, now_ms)
     }
 

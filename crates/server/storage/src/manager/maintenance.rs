@@ -7,9 +7,12 @@ use crate::{
     Error, Log, barrier::MIN_LOGS_FOR_ONE_SYNC, fs, log::close_all, names, policy, properties,
 };
 use base::{BrokerEpoch, ColdSort};
-use std::sync::{
-    Arc,
-    atomic::Ordering::{Relaxed, Release},
+use std::{
+    sync::{
+        Arc,
+        atomic::Ordering::{Relaxed, Release},
+    },
+    time::Duration,
 };
 
 /// How long a file stays open that nobody uses.
@@ -32,9 +35,10 @@ impl LogManager {
         self.delete_in_each_log(&|log| log.delete_old_segments(now_ms))
     }
 
-    /// Like [`Self::apply_retention`], but no segment goes for its age.
-    pub fn apply_retention_by_size(&self, now_ms: i64) -> usize {
-        self.delete_in_each_log(&|log| log.delete_surplus_segments(now_ms))
+    /// Like [`Self::apply_retention`], but a segment goes for its age only if its `retention.ms` is
+    /// at most `longest`. With `None`, no segment does.
+    pub fn apply_retention_up_to(&self, longest: Option<Duration>, now_ms: i64) -> usize {
+        self.delete_in_each_log(&|log| log.delete_segments_up_to(longest, now_ms))
     }
 
     fn delete_in_each_log(&self, delete: &dyn Fn(&Log) -> Result<usize, Error>) -> usize {

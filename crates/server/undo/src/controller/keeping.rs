@@ -98,21 +98,26 @@ fn replicas(partition: &Partition) -> Replicas {
 }
 
 /// Ends the reservations and removes the topics whose time is over, as far as one batch allows.
-pub fn expire(image: &MetadataImage, now_ms: i64) -> Decision<()> {
+/// What is to stay for more than `longest_ms` after the deletion is left alone.
+pub fn expire(image: &MetadataImage, now_ms: i64, longest_ms: i64) -> Decision<()> {
     let mut draft = Draft::new(image);
     for mut topic in catalog::all::<KeptTopic>(image) {
         let id = topic.id.0;
+        let limit_ms = now_ms.min(topic.deleted_ms.saturating_add(longest_ms));
         match Reservation::of(image, id) {
-            Some(reservation) if now_ms < reservation.until_ms => continue,
+            Some(reservation) if limit_ms < reservation.until_ms => continue,
             Some(_) => draft.remove::<Reservation>(id),
             None => {}
         }
 
-        if topic.positions_until_ms.is_none_or(|until| until <= now_ms) {
+        if topic
+            .positions_until_ms
+            .is_none_or(|until| until <= limit_ms)
+        {
             draft.forget(id);
         } else if topic
             .records_until_ms
-            .take_if(|until| *until <= now_ms)
+            .take_if(|until| *until <= limit_ms)
             .is_some()
         {
             draft.set(id, &topic);

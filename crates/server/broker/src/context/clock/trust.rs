@@ -4,7 +4,8 @@
 //!   do not. In a tie it stays what it was. Nodes that are down have no say.
 //! - A node that is alone has only its past as a witness. After a jump, or a start long after its
 //!   last run, it waits, so that NTP or a person can correct the clock. It cannot wait for ever,
-//!   because the time may be right.
+//!   because the time may be right. A limit that is shorter than its wait so far applies already
+//!   (see [`super::Expiry`]).
 use base::NodeId;
 use std::time::{Duration, Instant};
 
@@ -69,6 +70,12 @@ impl Trust {
     /// Whether a clock with this base is trusted.
     pub(super) fn covers(&self, base: i64) -> bool {
         self.trusted.is_some_and(|trusted| agree(trusted, base))
+    }
+
+    /// Returns how long the node has been alone with a clock of this base, if it waits to trust it.
+    pub(super) fn waited(&self, base: i64, now: Instant) -> Option<Duration> {
+        let (since, _) = self.waiting.filter(|(_, awaited)| agree(*awaited, base))?;
+        Some(now.saturating_duration_since(since))
     }
 
     pub(super) fn majority(&self) -> Option<i64> {
@@ -283,6 +290,18 @@ mod tests {
             trust.judge(witnesses, start + Duration::from_secs(minute * 60));
             assert_eq!(trust.covers(0), is_trusted, "{minute}");
         }
+    }
+
+    #[test]
+    fn only_a_steady_clock_of_a_node_that_is_alone_counts_its_wait() {
+        let waited = |has_peers, rounds, days: i64| {
+            let trust = play(Trust::default(), has_peers, rounds);
+            let later = Instant::now() + Duration::from_secs(600);
+            trust.waited(days * DAY, later).map(|it| it.as_secs() / 60)
+        };
+        assert_eq!(waited(false, &[(0, 0, &[]), (1, 30, &[])], 30), Some(9));
+        assert_eq!(waited(false, &[(0, 0, &[]), (1, 30, &[])], 90), None);
+        assert_eq!(waited(true, &[(0, 30, &[0, 0]), (1, 30, &[])], 30), None);
     }
 
     #[test]
