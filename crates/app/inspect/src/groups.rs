@@ -11,7 +11,10 @@ use client::{
         StreamsGroupDescription, StreamsMember, Subtopology,
     },
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// A group of any kind.
 #[derive(Clone, Debug)]
@@ -231,11 +234,33 @@ fn committed_positions(committed: BTreeMap<TopicPartition, CommittedOffset>) -> 
     positions.collect_map()
 }
 
+/// Returns the topics that a group's lag covers: those with a commit, and those that its members
+/// read. A group that has never committed may keep its offsets elsewhere, so it has none.
+fn topics_read(positions: &Positions, members: &[GroupMember]) -> BTreeSet<String> {
+    let mut names: BTreeSet<String> = positions
+        .keys()
+        .map(|at| at.topic.to_string())
+        .collect_set();
+    if names.is_empty() {
+        return names;
+    }
+
+    for member in members {
+        names.extend(member.subscribed_topics.iter().cloned());
+        names.extend(member.assignment.iter().map(|at| at.topic.to_string()));
+    }
+    names
+}
+
 /// Completes the positions of groups with the other partitions of their topics. No commit says
 /// that a record of those was processed, so all of them count as lag.
 ///
 /// Share groups do not belong here: their coordinator gives each partition a start offset.
-async fn add_uncommitted(admin: &Admin, topics: &[Arc<Topic>], groups: Vec<&mut Positions>) {
+async fn add_uncommitted(
+    admin: &Admin,
+    topics: &[Arc<Topic>],
+    groups: Vec<(&mut Positions, &[GroupMember])>,
+) {
     let by_name: BTreeMap<&str, &Topic> = topics
         .iter()
         .map(|topic| (&*topic.name, &**topic))
@@ -243,12 +268,10 @@ async fn add_uncommitted(admin: &Admin, topics: &[Arc<Topic>], groups: Vec<&mut 
 
     let mut missing = Vec::new();
     let mut requested = BTreeMap::new();
-    for positions in groups {
-        let mut names = Vec::from_iter(positions.keys().map(|at| &*at.topic));
-        names.dedup();
-
+    for (positions, members) in groups {
+        let names = topics_read(positions, members);
         let mut partitions = Vec::new();
-        for topic in names.into_iter().filter_map(|name| by_name.get(name)) {
+        for topic in names.iter().filter_map(|name| by_name.get(name.as_str())) {
             for partition in &topic.partitions {
                 let at = TopicPartition::new(Arc::clone(&topic.name), partition.index);
                 if positions.contains_key(&at) {
@@ -286,26 +309,103 @@ async fn add_uncommitted(admin: &Admin, topics: &[Arc<Topic>], groups: Vec<&mut 
 pub async fn whole_positions(
     admin: &Admin,
     topics: &[Arc<Topic>],
-    group_id: &str,
-    group_type: Option<GroupType>,
+    group: &GroupDescription,
 ) -> Result<Positions, Error> {
-    let mut found = positions(admin, group_id, group_type).await?;
-    if group_type != Some(GroupType::Share) {
-        add_uncommitted(admin, topics, vec![&mut found]).await;
+    let mut found = positions(admin, &group.group_id, Some(group.group_type)).await?;
+    if group.group_type != GroupType::Share {
+        add_uncommitted(admin, topics, vec![(&mut found, group.members.as_slice())]).await;
     }
     Ok(found)
 }
 
-/// Returns the positions of many groups in all partitions of their topics. Each coordinator gets
-/// one request for its share groups, and one for the others.
-pub async fn positions_of_all(
+/// How far one of many groups has come.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Progress {
+    /// The group.
+    pub listing: GroupListing,
+    /// `None` if the group could not be described.
+    pub members: Option<Vec<GroupMember>>,
+    /// Its positions in all partitions of its topics.
+    pub positions: Result<Positions, Error>,
+}
+
+/// Returns the progress of many groups. Requests are batched by coordinator and kind of group.
+pub async fn progress_of_all(
     admin: &Admin,
     topics: &[Arc<Topic>],
     groups: Vec<GroupListing>,
-) -> Vec<(GroupListing, Result<Positions, Error>)> {
+) -> Vec<Progress> {
+    let mut members = Box::pin(members_of_all(admin, &groups)).await;
+    let mut fetched = Box::pin(positions_of_all(admin, &groups)).await;
+
+    let mut all = Vec::new();
+    for listing in groups {
+        let found = match fetched.remove(&listing.group_id) {
+            Some(found) => found,
+            None => positions(admin, &listing.group_id, listing.group_type).await,
+        };
+        all.push(Progress {
+            members: members.remove(&listing.group_id),
+            positions: found,
+            listing,
+        });
+    }
+
+    let mut incomplete = Vec::new();
+    for group in &mut all {
+        if let Ok(positions) = &mut group.positions
+            && group.listing.group_type != Some(GroupType::Share)
+        {
+            incomplete.push((positions, group.members.as_deref().unwrap_or_default()));
+        }
+    }
+    add_uncommitted(admin, topics, incomplete).await;
+    all
+}
+
+/// Returns the members by group. A group that cannot be described is left out.
+async fn members_of_all(
+    admin: &Admin,
+    groups: &[GroupListing],
+) -> BTreeMap<String, Vec<GroupMember>> {
+    let mut members = BTreeMap::new();
+    let mut consumer = Vec::new();
+    let mut share = Vec::new();
+    let mut streams = Vec::new();
+    for group in groups {
+        let id = group.group_id.clone();
+        match (group.state, group.group_type) {
+            (Some(GroupState::Empty), _) => {
+                members.insert(id, Vec::new());
+            }
+            (_, Some(GroupType::Share)) => share.push(id),
+            (_, Some(GroupType::Streams)) => streams.push(id),
+            _ => consumer.push(id),
+        }
+    }
+
+    let options = DescribeGroupsOptions::default();
+    for (id, described) in admin.describe_consumer_groups(&consumer, options).await {
+        members.extend(described.map(|group| (id, group.members)));
+    }
+    for (id, described) in admin.describe_share_groups(&share, options).await {
+        members.extend(described.map(|group| (id, group.members)));
+    }
+    for (id, described) in admin.describe_streams_groups(&streams, options).await {
+        members.extend(described.map(|group| (id, common_parts(&group).members)));
+    }
+    members
+}
+
+/// Returns what [`positions`] would, by group.
+async fn positions_of_all(
+    admin: &Admin,
+    groups: &[GroupListing],
+) -> BTreeMap<String, Result<Positions, Error>> {
     let mut sharing = Vec::new();
     let mut committing = Vec::new();
-    for group in &groups {
+    for group in groups {
         let requested = if group.group_type == Some(GroupType::Share) {
             &mut sharing
         } else {
@@ -330,26 +430,7 @@ pub async fn positions_of_all(
         });
         fetched.insert(id, found);
     }
-
-    let mut all = Vec::new();
-    for group in groups {
-        let found = match fetched.remove(&group.group_id) {
-            Some(found) => found,
-            None => positions(admin, &group.group_id, group.group_type).await,
-        };
-        all.push((group, found));
-    }
-
-    let mut incomplete = Vec::new();
-    for (group, found) in &mut all {
-        if let Ok(positions) = found
-            && group.group_type != Some(GroupType::Share)
-        {
-            incomplete.push(positions);
-        }
-    }
-    add_uncommitted(admin, topics, incomplete).await;
-    all
+    fetched
 }
 
 #[cfg(test)]
@@ -414,13 +495,13 @@ mod tests {
         let admin = Admin::new(&cluster);
 
         // The first call repeats requests until the coordinator has loaded.
-        positions_of_all(&admin, &[], groups.clone()).await;
+        positions_of_all(&admin, &groups).await;
         let (sender, requests) = std::sync::mpsc::channel();
         proxy.set_rule(move |exchange| {
             let _ = sender.send(exchange.key);
             testkit::Fate::Pass
         });
-        assert_eq!(positions_of_all(&admin, &[], groups).await.len(), 20);
+        assert_eq!(positions_of_all(&admin, &groups).await.len(), 20);
         assert_eq!(
             requests
                 .try_iter()

@@ -107,8 +107,8 @@ impl Sampler {
         let mut committed = Vec::new();
         let mut listed = admin.list_groups(&GroupFilter::default()).await?.found;
         listed.retain(|it| !groups::is_of_sql_servers(it));
-        for (listed, positions) in groups::positions_of_all(&admin, &topics, listed).await {
-            committed.extend(positions.map(|positions| (listed, positions)));
+        for group in groups::progress_of_all(&admin, &topics, listed).await {
+            committed.extend(group.positions.map(|positions| (group.listing, positions)));
         }
 
         let at = Instant::now();

@@ -168,6 +168,11 @@ impl ClassicGroup {
         }
     }
 
+    /// Returns nothing where the broker cannot tell.
+    pub(crate) fn subscribed_topics(&self) -> Vec<Text> {
+        self.subscribed.iter().flatten().cloned().collect()
+    }
+
     /// Takes over what a group record says, in the log or just written.
     ///
     /// On the path that serves requests the members are the ones the record was made from, and keep

@@ -185,6 +185,16 @@ impl Members for ConsumerGroup {
         self.index.topics.get(topic) > 0 || self.index.patterns.keys().any(matches)
     }
 
+    fn subscribed_topics(&self) -> Vec<Text> {
+        let matched = self
+            .index
+            .patterns
+            .keys()
+            .filter_map(|pattern| self.matches.get(pattern))
+            .flat_map(|matches| &matches.topics);
+        self.index.topics.keys().chain(matched).cloned().collect()
+    }
+
     fn start(&mut self, turn: &mut Turn<'_>) {
         for (member_id, Member { profile, progress }) in &self.members {
             self.extend_session(turn, member_id, profile);

@@ -82,6 +82,11 @@ pub(crate) trait Members: Any + fmt::Debug + Send + Sync {
     /// Offsets of such a topic neither expire nor can be deleted.
     fn is_subscribed_to(&self, topic: &str) -> bool;
 
+    /// Returns the topics in which the members are expected to commit offsets.
+    fn subscribed_topics(&self) -> Vec<Text> {
+        Vec::new()
+    }
+
     /// Sets the timers of members that were loaded from the log.
     fn start(&mut self, turn: &mut Turn<'_>);
 

@@ -96,6 +96,7 @@ pub use operations::*;
 pub use partition::partition_for;
 pub use requests::{
     AnyReply, AnyRequest, CommitWithoutEpoch, Effect, GroupOperation, ListAll, SetCluster,
+    SubscribedTopics,
 };
 pub use rewind::{RewindOffsets, UncheckedOffset};
 pub use shard::Shard;

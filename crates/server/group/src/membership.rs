@@ -12,6 +12,7 @@ use super::{
 };
 use coordinator::CoordinatorRecord;
 use std::any::Any;
+use wire::Text;
 
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "most groups are classic ones")]
@@ -91,6 +92,13 @@ impl Membership {
         match self {
             Self::Classic(classic) => classic.is_subscribed_to(topic),
             Self::Modern(members) => members.is_subscribed_to(topic),
+        }
+    }
+
+    pub(crate) fn subscribed_topics(&self) -> Vec<Text> {
+        match self {
+            Self::Classic(classic) => classic.subscribed_topics(),
+            Self::Modern(members) => members.subscribed_topics(),
         }
     }
 

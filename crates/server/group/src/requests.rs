@@ -10,6 +10,7 @@ use super::{
 };
 use base::Offset;
 use coordinator::Token;
+use wire::Text;
 
 /// One kind of request to a [`GroupShard`](crate::GroupShard) and its reply. Every [`Operation`] is
 /// one.
@@ -104,6 +105,7 @@ operations! {
     ShareFinishDeletion(crate::share::FinishDeletion) => (),
     ShareForgetTopics(crate::share::ForgetTopics) => (),
     ListAll(ListAll) => Vec<GroupSummary>,
+    SubscribedTopics(SubscribedTopics) => Vec<Text>,
     StreamsHeartbeat(crate::streams::Heartbeat) => crate::streams::HeartbeatReply,
     StreamsDescribe(crate::streams::Describe) => crate::streams::Description,
     StreamsTopicsCreated(crate::streams::TopicsCreated) => (),
@@ -133,6 +135,10 @@ pub struct SetCluster(pub Cluster);
 /// groups.
 #[derive(Clone, Debug, Default)]
 pub struct ListAll(pub List);
+
+/// Asks in which topics the members of a group are expected to commit. A name may occur twice.
+#[derive(Clone, Debug)]
+pub struct SubscribedTopics(pub GroupId);
 
 /// OffsetCommit before version 9. Only classic members and clients outside any group may use it.
 #[derive(Clone, Debug)]
@@ -234,6 +240,13 @@ impl Groups {
                     Ok(AnyReply::ListAll(self.list_all(&filter))),
                     Offset::ZERO,
                 );
+            }
+            AnyRequest::SubscribedTopics(SubscribedTopics(group_id)) => {
+                let topics = self
+                    .existing(&group_id)
+                    .map(|group| group.membership.subscribed_topics())
+                    .unwrap_or_default();
+                turn.respond(token, Ok(AnyReply::SubscribedTopics(topics)), Offset::ZERO);
             }
             AnyRequest::CommitWithoutEpoch(CommitWithoutEpoch(commit)) => {
                 let result = self.commit_without_epoch(turn, &commit);

@@ -322,6 +322,13 @@ impl Members for StreamsGroup {
                 .is_some_and(|topology| topology.readers.contains_key(topic))
     }
 
+    fn subscribed_topics(&self) -> Vec<Text> {
+        match &self.stored.topology {
+            Some(topology) if !self.is_empty() => topology.readers.keys().cloned().collect(),
+            _ => Vec::new(),
+        }
+    }
+
     fn start(&mut self, turn: &mut Turn<'_>) {
         let session_timeout = turn.cluster.settings(&self.id).streams_session_timeout_ms;
         for (id, Member { metadata, current }) in &self.stored.members {

@@ -39,7 +39,7 @@ export type Overview = {
   brokers: number;
   topics: number;
   groups: number;
-  /** How many of the groups belong to views. */
+  /** How many of the groups belong to views, registries or Connect workers. */
   internalGroups: number;
   underReplicated: number;
   offline: number;

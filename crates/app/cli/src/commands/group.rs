@@ -280,7 +280,7 @@ impl Row for Member {
     }
 }
 
-/// A partition of a topic with committed offsets, or one with an owner in the group.
+/// A partition of a topic that the group reads.
 #[derive(Debug, Serialize)]
 struct Partition {
     topic: String,
@@ -502,10 +502,10 @@ async fn total_lags(admin: &Admin, listed: &[GroupListing]) -> Vec<Option<Count>
     let Ok(topics) = admin.list_topics().await else {
         return Vec::new();
     };
-    let fetched = groups::positions_of_all(admin, &topics, listed.to_vec()).await;
+    let fetched = groups::progress_of_all(admin, &topics, listed.to_vec()).await;
     let positions: Vec<_> = fetched
         .into_iter()
-        .map(|(_, positions)| positions.unwrap_or_default())
+        .map(|group| group.positions.unwrap_or_default())
         .collect();
 
     let ends = log_ends(admin, positions.iter().flat_map(BTreeMap::keys))
@@ -625,8 +625,7 @@ fn host(member: &GroupMember) -> String {
 
 async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Partition>, Error> {
     let topics = admin.list_topics().await?;
-    let positions =
-        groups::whole_positions(admin, &topics, &group.group_id, Some(group.group_type)).await?;
+    let positions = groups::whole_positions(admin, &topics, group).await?;
     // In a share group, several members read one partition.
     let mut owners: BTreeMap<&TopicPartition, Vec<&str>> = BTreeMap::new();
     for member in &group.members {

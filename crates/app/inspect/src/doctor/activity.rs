@@ -117,10 +117,9 @@ impl ClusterState {
             .offsets(admin, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)
             .await;
         let mut committed = Vec::new();
-        let fetched = groups::positions_of_all(admin, &self.topics, listed.found).await;
-        for (group, positions) in fetched {
-            match positions {
-                Ok(positions) => committed.push((group, positions)),
+        for group in groups::progress_of_all(admin, &self.topics, listed.found).await {
+            match group.positions {
+                Ok(positions) => committed.push((group.listing, positions)),
                 Err(error) => self.note_error(&error, Check::OFFSETS),
             }
         }

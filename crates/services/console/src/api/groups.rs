@@ -66,12 +66,10 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
         .await?
         .description;
     let visible = VisibleCluster::fetch(&access).await?;
-    let kind = Some(group.group_type);
     let positions = Box::pin(groups::whole_positions(
         &access.admin,
         &visible.topics,
-        &id,
-        kind,
+        &group,
     ))
     .await?;
 

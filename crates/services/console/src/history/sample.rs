@@ -8,7 +8,7 @@ use crate::{api::offsets, error::Result};
 use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, Cluster, Topic, TopicPartition,
-    admin::{DescribeGroupsOptions, GroupFilter, GroupListing, GroupState, GroupType, OffsetSpec},
+    admin::{GroupFilter, GroupListing, OffsetSpec},
 };
 use inspect::{groups, time_lag};
 use std::{
@@ -60,49 +60,26 @@ async fn group_offsets(
     topics: &[Arc<Topic>],
     listed: &[GroupListing],
 ) -> BTreeMap<String, GroupSample> {
-    let mut found = BTreeMap::new();
-    let mut consumer = Vec::new();
-    let mut share = Vec::new();
-    let mut streams = Vec::new();
-    for (listing, positions) in groups::positions_of_all(admin, topics, listed.to_vec()).await {
-        let convert = |(at, it): (_, groups::Position)| {
-            (
-                at,
-                Position {
-                    offset: it.offset,
-                    is_committed: it.is_committed,
-                    lag: it.lag(None),
-                    lag_ms: None,
-                },
-            )
+    let convert = |(at, it): (_, groups::Position)| {
+        let position = Position {
+            offset: it.offset,
+            is_committed: it.is_committed,
+            lag: it.lag(None),
+            lag_ms: None,
         };
-
-        let group: &mut GroupSample = found.entry(listing.group_id.clone()).or_default();
-        group.positions = positions
-            .ok()
-            .map(|all| all.into_iter().map(convert).collect_map());
-        match (listing.state, listing.group_type) {
-            (Some(GroupState::Empty), _) => group.members = Some(0),
-            (_, Some(GroupType::Share)) => share.push(listing.group_id),
-            (_, Some(GroupType::Streams)) => streams.push(listing.group_id),
-            _ => consumer.push(listing.group_id),
-        }
-    }
-
-    let mut set_members = |id: String, members| {
-        if let Some(group) = found.get_mut(&id) {
-            group.members = members;
-        }
+        (at, position)
     };
-    let options = DescribeGroupsOptions::default();
-    for (id, described) in admin.describe_consumer_groups(&consumer, options).await {
-        set_members(id, described.ok().map(|it| it.members.len()));
-    }
-    for (id, described) in admin.describe_share_groups(&share, options).await {
-        set_members(id, described.ok().map(|it| it.members.len()));
-    }
-    for (id, described) in admin.describe_streams_groups(&streams, options).await {
-        set_members(id, described.ok().map(|it| it.members.len()));
+
+    let mut found = BTreeMap::new();
+    for group in groups::progress_of_all(admin, topics, listed.to_vec()).await {
+        let sample = GroupSample {
+            members: group.members.map(|members| members.len()),
+            positions: group
+                .positions
+                .ok()
+                .map(|all| all.into_iter().map(convert).collect_map()),
+        };
+        found.insert(group.listing.group_id, sample);
     }
     found
 }

@@ -2,7 +2,7 @@
 use super::{COORDINATOR_TIMEOUT, time_lag};
 use crate::{api::services::Services, context::progress::GroupPartition};
 use base::{CollectOrdered, NodeId};
-use group::{FetchOffsets, GroupId, GroupType, List};
+use group::{FetchOffsets, GroupId, GroupType, List, SubscribedTopics};
 use protocol::{
     ErrorCode, ListOffsetsRequest,
     list_offsets::request::{ListOffsetsPartition, ListOffsetsTopic},
@@ -70,6 +70,7 @@ impl GroupMetrics {
             .await
             .ok()?;
 
+        let mut topics_read = BTreeSet::new();
         for group in listed.unwrap_or_default() {
             *metrics
                 .by_state
@@ -79,14 +80,25 @@ impl GroupMetrics {
                 .members
                 .insert(group.group_id.to_string(), group.members);
 
-            let offsets = timeout(
-                COORDINATOR_TIMEOUT,
-                committed_offsets(services, group.group_id),
-            );
-            metrics.committed.extend(offsets.await.ok()?);
+            let id = group.group_id;
+            let offsets = timeout(COORDINATOR_TIMEOUT, committed_offsets(services, id.clone()));
+            let offsets = offsets.await.ok()?;
+            for ((group, topic, _), _) in &offsets {
+                topics_read.insert((group.clone(), topic.clone()));
+            }
+
+            // A group that has never committed may keep its offsets elsewhere.
+            if group.members > 0 && !offsets.is_empty() {
+                let subscribed = services.groups.execute(&id, SubscribedTopics(id.clone()));
+                let subscribed = timeout(COORDINATOR_TIMEOUT, subscribed).await.ok()?;
+                for topic in subscribed.unwrap_or_default() {
+                    topics_read.insert((id.to_string(), topic.to_string()));
+                }
+            }
+            metrics.committed.extend(offsets);
         }
 
-        metrics.collect_positions(services).await;
+        metrics.collect_positions(services, &topics_read).await;
         let partitions = metrics
             .positions
             .keys()
@@ -97,18 +109,16 @@ impl GroupMetrics {
         Some(metrics)
     }
 
-    /// All records of a partition without a commit count as lag.
-    async fn collect_positions(&mut self, services: &Services) {
+    /// All records of a partition without a commit count as lag. `topics_read` has pairs of a group
+    /// and a topic.
+    async fn collect_positions(
+        &mut self,
+        services: &Services,
+        topics_read: &BTreeSet<(String, String)>,
+    ) {
         let image = services.node.image();
-        let mut read = Vec::from_iter(
-            self.committed
-                .keys()
-                .map(|(group, topic, _)| (group, topic)),
-        );
-        read.dedup();
-
         let mut uncommitted = Vec::new();
-        for (group, name) in read {
+        for (group, name) in topics_read {
             let Some(topic) = image.topic_named(name) else {
                 continue;
             };
