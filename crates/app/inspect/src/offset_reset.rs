@@ -67,6 +67,7 @@ pub struct Plan {
     group: String,
     kind: OffsetKind,
     offsets: Vec<NewOffset>,
+    uncommitted: usize,
 }
 
 /// Which offsets of a group are reset.
@@ -185,6 +186,15 @@ impl Plan {
             partitions = default_partitions(admin, group, &current, target).await?;
         }
 
+        // There is no offset to shift. Who keeps all offsets does not want to skip records either.
+        let needs_commit = match target {
+            Target::Shift(_) => true,
+            Target::Current => selections.is_empty(),
+            _ => false,
+        };
+        let selected = partitions.len();
+        partitions.retain(|at| !needs_commit || current.contains_key(at));
+
         let resolutions = resolve(admin, &partitions, &current, target, Rules::MAINSTEM).await?;
         let offsets: Vec<_> = resolutions.iter().map(NewOffset::from).collect();
         if offsets.is_empty() {
@@ -195,6 +205,15 @@ impl Plan {
             group: group.to_owned(),
             kind,
             offsets,
+            uncommitted: selected - partitions.len(),
+        })
+    }
+
+    /// Returns a warning if partitions are left out because they have no committed offset.
+    pub fn warning(&self) -> Option<String> {
+        (self.uncommitted > 0).then(|| {
+            let partitions = counted(self.uncommitted as u64, "partition");
+            format!("this leaves out {partitions} without a committed offset")
         })
     }
 
@@ -286,14 +305,11 @@ async fn default_partitions(
         return Ok(offsets.keys().cloned().collect_set());
     }
 
-    // Who keeps the current offsets does not want to skip the partitions that have none.
     let mut partitions: BTreeSet<TopicPartition> = current.keys().cloned().collect_set();
-    if *target != Target::Current {
-        for topic in admin.list_topics().await? {
-            if current.keys().any(|at| at.topic == topic.name) {
-                for partition in &topic.partitions {
-                    partitions.insert(TopicPartition::new(&*topic.name, partition.index));
-                }
+    for topic in admin.list_topics().await? {
+        if current.keys().any(|at| at.topic == topic.name) {
+            for partition in &topic.partitions {
+                partitions.insert(TopicPartition::new(&*topic.name, partition.index));
             }
         }
     }

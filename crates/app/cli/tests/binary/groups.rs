@@ -61,6 +61,15 @@ fn a_partition_without_a_commit_has_lag_and_is_reset() {
     assert!(described["partitions"][1]["current_offset"].is_null());
     assert_eq!(described["partitions"][1]["lag"], 3);
 
+    for target in ["--shift-by -1", "--to-current"] {
+        let planned = dev.run(&format!("group reset g {target} --dry-run -o json"));
+        assert!(
+            planned.errors.contains("leaves out 1 partition"),
+            "{target}"
+        );
+        assert_eq!(planned.json().as_array().unwrap().len(), 1);
+    }
+
     dev.run("group reset g --to-latest --execute").ok();
     assert_eq!(dev.run("group offsets g -o json").json()[1]["offset"], 3);
     assert_eq!(dev.run("group list -o json").json()[0]["lag"], 0);

@@ -126,7 +126,7 @@ export function resetOffsets({ id, partitions }) {
     if (![when, offset, shift].every((control) => control.disabled || control.validity.valid))
       return preview.replaceChildren();
     try {
-      const { offsets } = await send("POST", url`api/group/plan?id=${id}`, {
+      const { offsets, warning } = await send("POST", url`api/group/plan?id=${id}`, {
         topics: topic.value ? [topic.value] : [],
         to: to.value,
         value: value(),
@@ -134,6 +134,7 @@ export function resetOffsets({ id, partitions }) {
       if (attempt === latest)
         preview.replaceChildren(
           ...lateNotice(offsets, value()),
+          ...(warning ? [callout("warning", explain(warning))] : []),
           previewTable((planned = offsets), () => (isEdited = true)),
         );
     } catch (error) {

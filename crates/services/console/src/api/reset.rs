@@ -61,7 +61,9 @@ pub(super) async fn plan(access: Access, Query(Group { id }): Query<Group>, byte
             "isTimeAfterLog": new.is_time_after_log,
         })
     });
-    Ok(Json(json!({ "offsets": offsets.collect::<Value>() })))
+    Ok(Json(
+        json!({ "offsets": offsets.collect::<Value>(), "warning": plan.warning() }),
+    ))
 }
 
 #[derive(Deserialize)]

@@ -27,8 +27,8 @@ pub(crate) struct Reset {
     /// Group to change. One that does not exist is created as a consumer group.
     #[arg(value_name = "GROUP", add = ArgValueCompleter::new(completion::groups))]
     group: String,
-    /// Topic to change, or some of its partitions. Repeatable. Default: all partitions with a
-    /// committed offset.
+    /// Topic to change, or some of its partitions. Repeatable. Default: all topics in which the
+    /// group has committed.
     #[arg(long = "topic", value_name = "TOPIC[:N,N...]", value_parser = super::selection, add = ArgValueCompleter::new(completion::topics))]
     topics: Vec<PartitionSelection>,
     /// Move to the first record.
@@ -37,7 +37,7 @@ pub(crate) struct Reset {
     /// Move to the end, so that the group reads only new records.
     #[arg(long)]
     to_latest: bool,
-    /// Keep committed offsets, and move partitions without one to the end.
+    /// Keep committed offsets, and move the partitions of --topic that have none to the end.
     #[arg(long)]
     to_current: bool,
     /// Move to this offset, or to the nearest one that the log has.
@@ -120,6 +120,9 @@ pub(super) async fn run(arguments: Reset) -> Result<(), Failure> {
     let admin = arguments.cluster.connect_to_change().await?;
     let plan = Plan::new(&admin, &arguments.group, &arguments.topics, &target).await?;
     output::list(arguments.output.format, plan.offsets())?;
+    if let Some(warning) = plan.warning() {
+        note!("warning: {warning}");
+    }
 
     let scope = format!(
         "{} of group `{}`",
