@@ -174,6 +174,27 @@ test("a view and a sink of a source's query get all its rows", async () => {
   ui.assertQuiet(/status of 400/);
 });
 
+test("the rows of a file without a key are sent to a topic, also equal ones", async () => {
+  await ui.visit("topics");
+  await load("tolls.csv", csv("bridge,fee", ["North,4", "North,4", "South,", "South,9"]));
+  await drawn("sum_fee", { South: 9, North: 4 + 4 });
+  await run("SELECT bridge, fee FROM tolls;");
+  await ui.seen("4 rows");
+  await ui.press("Send to a topic");
+  await ui.press("Create", ui.dialog);
+  await ui.seen("these rows can change and have no key", ui.dialog);
+  await ui.look("send-without-key");
+  await ui.confirm("Create");
+
+  const sent = await kafka(["consume", "tolls_out", "-n", "4", "-f", "%v{json}\\n"]);
+  const rows = sent
+    .trim()
+    .split("\n")
+    .map((line) => Object.values(JSON.parse(line)).join());
+  assert.deepEqual(rows.sort(), ["North,4,1", "North,4,2", "South,,1", "South,9,1"]);
+  ui.assertQuiet(/status of 400/);
+});
+
 test("Cancel stops a load, which writes nothing", async () => {
   const rows = Array.from({ length: 60_000 }, (_, index) => `gate ${index % 7},${index}`);
   await ui.visit("topics");

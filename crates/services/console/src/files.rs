@@ -36,7 +36,7 @@ const FILES: &[(&str, &str)] = files! {
         "ui/format.js" "ui/icons.js" "ui/json.js" "ui/layout.js" "ui/live.js" "ui/running.js" "ui/table.js" "ui/tree.js"
     ]
     "sql/page/": [
-        "console.css" "elements.js" "icon.svg" "server.js" "sql/answers.js" "sql/catalogue-view.js"
+        "busy.js" "console.css" "elements.js" "icon.svg" "server.js" "sql/answers.js" "sql/catalogue-view.js"
         "sql/catalogue.js" "sql/completion.js" "sql/editor.js" "sql/entities.js" "sql/grid.js"
         "sql/history-dialog.js" "sql/history.js" "sql/page.js" "sql/row.js" "sql/rows.js" "sql/runner.js"
         "sql/secrets.js" "sql/result-file.js" "sql/session.js" "sql/sql.css" "sql/tokens.js" "watched.js"

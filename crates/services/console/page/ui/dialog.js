@@ -6,7 +6,7 @@ import { field, input } from "./form.js";
 import { shell } from "./format.js";
 import { icon } from "./icons.js";
 import { badge, button } from "./layout.js";
-import { whileBusy } from "./running.js";
+import { TOO_LATE, whileBusy } from "./running.js";
 
 /** The sampler has seen a change after this many milliseconds. */
 const SAMPLER_DELAY = 1200;
@@ -58,7 +58,7 @@ export function ask(request) {
   /** @param {boolean} value */
   const setTooLate = (value) => {
     isTooLate = value;
-    cancel.textContent = value ? "Close (too late to cancel)" : "Cancel";
+    cancel.textContent = value ? TOO_LATE : "Cancel";
   };
   const work = async () => {
     setTooLate(!canCancel);

@@ -1,22 +1,21 @@
-/** Runs the action of a button, in a dialog or on a page. */
+/** Runs the action of a button, and shows its error in the console's style. */
+import { runAction } from "../../../sql/page/busy.js";
 import { explain } from "../api.js";
 import { fill } from "./dom.js";
 import { callout, withCode } from "./layout.js";
 
+export { TOO_LATE } from "../../../sql/page/busy.js";
+
 /**
- * Shows the button as busy, and ignores it meanwhile. The error of the work replaces the previous one.
+ * The error of the work replaces the previous one.
  * @param {HTMLElement} pressed @param {HTMLElement} problem Shows the error. @param {() => Promise<unknown>} work
  */
-export async function whileBusy(pressed, problem, work) {
-  if (pressed.ariaBusy) return;
-  pressed.ariaBusy = "true";
-  fill(problem);
-
-  try {
-    await work();
-  } catch (error) {
-    fill(problem, callout("bad", withCode(explain(error)))).scrollIntoView({ block: "nearest" });
-  } finally {
-    pressed.ariaBusy = null;
-  }
+export function whileBusy(pressed, problem, work) {
+  const begin = () => {
+    fill(problem);
+    return work();
+  };
+  return runAction(pressed, begin, (error) =>
+    fill(problem, callout("bad", withCode(explain(error)))).scrollIntoView({ block: "nearest" }),
+  );
 }

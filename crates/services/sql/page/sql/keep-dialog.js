@@ -1,5 +1,6 @@
 /** Keeps a query running, as a materialized view or as a sink into a topic. A person sees the statement first. */
-/** @import { Choice } from "./chart-data.js" */
+/** @import { Choice, Column } from "./chart-data.js" */
+import { TOO_LATE, runAction } from "../busy.js";
 import { element } from "../elements.js";
 import { relations } from "../server.js";
 import { RESET, askSql, remember, session } from "./session.js";
@@ -19,9 +20,18 @@ const AS_QUERY =
   "It uses ksqlDB's dialect, in which NULL is no group. A query without totals becomes a stream.";
 const AS_SINK =
   "This sink writes all rows of the query to the topic, and then each new or changed one, until you drop it.";
+/** The server refuses a sink in these words, for example one of a file's rows. */
+const NO_KEY = "no columns are known to identify a row";
+const AS_NUMBERED =
+  "Nothing was created, because these rows can change and have no key. The statement now makes the whole row the key, and numbers equal rows. Press Create if that suits you.";
 
-/** Creates a view, and then follows it. @param {string} query @param {HTMLElement} page @param {Choice} choice The chart to keep. */
-export async function keepDialog(query, page, choice) {
+/** @typedef {(outcome: string) => unknown} Report Shows what has happened, after the dialog has closed. */
+
+/**
+ * Creates a view, and then follows it.
+ * @param {string} query @param {HTMLElement} page @param {Choice} choice The chart to keep. @param {Report} report
+ */
+export async function keepDialog(query, page, choice, report) {
   const name = await freeName(query, "result");
   const isView = !isKsql(query);
   const noun = /\bGROUP\s+BY\b|\b(COUNT|SUM|AVG|MIN|MAX)\s*\(/i.test(query) ? "TABLE" : "STREAM";
@@ -39,7 +49,8 @@ export async function keepDialog(query, page, choice) {
     const detail = { query: changes, properties: session.value.properties, choices: [kept] };
     page.dispatchEvent(new CustomEvent("show-query", { detail }));
   };
-  offer("Keep up to date", EXPLANATION + (isView ? AS_VIEW : AS_QUERY), proposal, follow);
+  const explanation = EXPLANATION + (isView ? AS_VIEW : AS_QUERY);
+  offer({ title: "Keep up to date", explanation, proposal, oncreate: follow, report });
 }
 
 /** In ksqlDB's dialect, a kept query has its topic already. @param {string} query */
@@ -47,15 +58,24 @@ export function canSend(query) {
   return !isKsql(query);
 }
 
-/** Creates a sink. @param {string} query @param {(outcome: string) => unknown} report */
-export async function sendDialog(query, report) {
+/** Creates a sink. @param {string} query @param {Column[]} columns Those of its result. @param {Report} report */
+export async function sendDialog(query, columns, report) {
   const name = await freeName(query, "out");
   const input = SUBSCRIBED_NAME.exec(query)?.[1] ?? `(\n${query.replace(/\s*;\s*$/, "")}\n)`;
-  const proposal = `CREATE SINK ${name} FROM ${input}\nINTO KAFKA (topic = '${name}');`;
+  const sinkOf = (/** @type {string} */ from) =>
+    `CREATE SINK ${name} FROM ${from}\nINTO KAFKA (topic = '${name}');`;
 
-  offer("Send to a topic", AS_SINK, proposal, ({ message, warnings = [] }) =>
-    report([message, ...warnings.map((it) => `Warning: ${it.message}`)].join(" ")),
-  );
+  const names = columns.map((column) => `"${column.name.replaceAll('"', '""')}"`).join(", ");
+  const numbered = `(SELECT *, row_number() OVER (PARTITION BY ${names}) AS copy_number FROM ${input} AS result)`;
+  offer({
+    title: "Send to a topic",
+    explanation: AS_SINK,
+    proposal: sinkOf(input),
+    fallback: { refusal: NO_KEY, proposal: sinkOf(numbered), explanation: AS_NUMBERED },
+    oncreate: ({ message, warnings = [] }) =>
+      report([message, ...warnings.map((it) => `Warning: ${it.message}`)].join(" ")),
+    report,
+  });
 }
 
 /** @param {string} query */
@@ -75,11 +95,17 @@ async function freeName(query, suffix) {
 }
 
 /**
- * Shows a statement, and runs it as the person has edited it.
- * @param {string} title @param {string} explanation @param {string} proposal
- * @param {(entity: any, statement: string) => unknown} oncreate
+ * @typedef {object} Offer
+ * @property {string} title
+ * @property {string} explanation
+ * @property {string} proposal
+ * @property {{ refusal: string, proposal: string, explanation: string }} [fallback] Is proposed after this refusal.
+ * @property {(entity: any, statement: string) => unknown} oncreate
+ * @property {Report} report
  */
-function offer(title, explanation, proposal, oncreate) {
+
+/** Shows a statement, and runs it as the person has edited it. @param {Offer} offer */
+function offer({ title, explanation, proposal, fallback, oncreate, report }) {
   // A double click asks twice.
   if (document.querySelector("dialog.keep")) return;
 
@@ -89,36 +115,40 @@ function offer(title, explanation, proposal, oncreate) {
   const cancel = element("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
 
   const create = async () => {
-    // The server does not take a definition back, so there is nothing to cancel from here on.
-    if (cancel.disabled) return;
-    cancel.disabled = true;
+    // The server does not take a definition back.
+    cancel.textContent = TOO_LATE;
     problem.hidden = true;
     remember({ properties: { [RESET]: "earliest" } });
 
-    try {
-      const text = statement.value;
-      const [entity] = await (await askSql("/ksql", text)).json();
-      dialog.close();
-      oncreate(entity, text);
-    } catch (error) {
-      problem.hidden = false;
-      problem.textContent = error.message;
-    }
-    cancel.disabled = false;
+    const text = statement.value;
+    const [entity] = await (await askSql("/ksql", text)).json();
+    dialog.close();
+    oncreate(entity, text);
   };
+  const showError = (/** @type {Error} */ { message }) => {
+    if (!dialog.open) return report(message);
+    cancel.textContent = "Cancel";
+
+    // What the person has typed stays.
+    const fallsBack =
+      fallback && statement.value === proposal && message.includes(fallback.refusal);
+    if (fallsBack) statement.value = fallback.proposal;
+    problem.textContent = fallsBack ? fallback.explanation : message;
+    problem.hidden = false;
+  };
+  const submit = element(
+    "button",
+    { type: "button", class: "main", onclick: () => runAction(submit, create, showError) },
+    "Create",
+  );
   const dialog = element(
     "dialog",
-    {
-      class: "keep",
-      "aria-label": title,
-      oncancel: (event) => cancel.disabled && event.preventDefault(),
-      onclose: () => dialog.remove(),
-    },
+    { class: "keep", "aria-label": title, onclose: () => dialog.remove() },
     element("h2", {}, title),
     element("p", {}, explanation),
     element("label", {}, "Statement", statement),
     problem,
-    element("button", { type: "button", class: "main", onclick: create }, "Create"),
+    submit,
     " ",
     cancel,
   );

@@ -104,9 +104,10 @@ export function resultTools(result, grid, link) {
     button("Copy link", share),
     button("Wall", showWall),
   ];
-  const keep = () => keepDialog(result.statement.text, grid.closest("main"), choice());
+  const report = (/** @type {string} */ outcome) => (notice.textContent = outcome);
+  const keep = () => keepDialog(result.statement.text, grid.closest("main"), choice(), report);
   if (!result.isLive) actions.push(button("Keep up to date", keep));
-  const send = () => sendDialog(result.statement.text, (outcome) => (notice.textContent = outcome));
+  const send = () => sendDialog(result.statement.text, columns, report);
   if (canSend(result.statement.text)) actions.push(button("Send to a topic", send));
 
   const choose = () => {

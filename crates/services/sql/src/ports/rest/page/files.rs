@@ -15,7 +15,7 @@ macro_rules! files {
 
 /// All files in `page/`, by their path there.
 const FILES: &[(&str, &str)] = files! {
-    "console.css" "console.js" "elements.js" "icon.svg" "index.html" "server.js" "watched.js"
+    "busy.js" "console.css" "console.js" "elements.js" "icon.svg" "index.html" "server.js" "watched.js"
     "sql/answers.js" "sql/catalogue-view.js" "sql/catalogue.js" "sql/completion.js" "sql/editor.js" "sql/entities.js"
     "sql/grid.js" "sql/history-dialog.js" "sql/history.js" "sql/page.js" "sql/row.js" "sql/rows.js" "sql/runner.js"
     "sql/secrets.js" "sql/result-file.js" "sql/session.js" "sql/sql.css" "sql/tokens.js"
