@@ -1,6 +1,7 @@
 // The console on three brokers, of which one goes down with the only copy of a partition.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openBrowser } from "./browser.mjs";
@@ -44,6 +45,21 @@ test("with one of three brokers down, each number is true or unknown", async (co
   await ui.figure("Records", count("copied"));
   await ui.seen(`${copied} records`);
 
+  // A move to the broker that is down cannot finish.
+  const plan = join(scratch, "move.json");
+  const { partitions } = JSON.parse(kcat(["-L", "-J", "-t", "single"])).topics[0];
+  const { partition, leader } = partitions.find(({ leader }) => leader >= 0);
+  const [{ id: down }] = partitions.find(({ leader }) => leader < 0).replicas;
+  const move = { topic: "single", partition, replicas: [down] };
+  writeFileSync(plan, JSON.stringify({ version: 1, partitions: [move] }));
+  const reassign = ["kafka-reassign-partitions", "--bootstrap-server", kafka, "--execute"];
+  await mainstem([...reassign, "--reassignment-json-file", plan]);
+  await ui.visit("brokers");
+  await ui.figure("Serving", "2 of 3");
+  await ui.figure("Moving partitions", 1);
+  await ui.page.getByRole("row", { name: `single ${partition} ${leader} ${down}` }).waitFor();
+  await ui.look("move");
+
   await ui.visit("topics/single");
   await ui.figure("Records", "–");
   await ui.seen("have no leader, and are left out");
@@ -54,5 +70,7 @@ test("with one of three brokers down, each number is true or unknown", async (co
   await ui.figure("Records", single);
   await ui.seen(`${single} records`);
   assert.equal(await ui.page.getByText("are left out").count(), 0);
+  await ui.visit("brokers");
+  await ui.figure("Moving partitions", 0);
   ui.assertQuiet(/status of 503|ERR_INCOMPLETE_CHUNKED/);
 });

@@ -38,6 +38,7 @@ pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
         "console/relations",
         "console/first-screens",
         "console/kafka",
+        "console/kinds",
         "console/brokers",
     ];
     run_files(
