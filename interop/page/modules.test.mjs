@@ -64,6 +64,11 @@ test("a draft loses only the values of secret options", () => {
   }
 });
 
+test("a draft loses the passwords of a database's users", () => {
+  const sql = (value) => `CREATE ROLE a PASSWORD ${value}; CREATE USER b IDENTIFIED BY ${value};`;
+  assert.equal(withoutSecrets(sql("'hunter2'")), sql("'[hidden]'"));
+});
+
 test("times are readable", () => {
   const text = (json, name, type) => readable(json, { name, type }).text;
   assert.equal(text("1700000000123", "ROWTIME", "BIGINT"), "2023-11-14 22:13:20.123");

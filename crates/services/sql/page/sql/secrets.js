@@ -22,6 +22,8 @@ const HARMLESS_VALUE = /^(SECRET|TRUE|FALSE)$/i;
 const OPTIONS_FOLLOW = /^(;|CREATE|ALTER|DEFINE|INTO)$/i;
 /** After these, it is about a column. */
 const QUERY_FOLLOWS = /^(SELECT|UPDATE|DELETE|VALUES)$/i;
+/** Statements for a database's users may be pasted here by mistake. */
+const PASSWORD_FOLLOWS = /( PASSWORD|^IDENTIFIED BY)$/i;
 
 /** Returns the text with `'[hidden]'` in the place of each secret option's value. @param {string} sql @returns {string} */
 export function withoutSecrets(sql) {
@@ -66,6 +68,9 @@ function secretsAmong(code, sql) {
     else if (token.text === ")" && levels.length > 1) levels.pop();
     else if (OPTIONS_FOLLOW.test(token.text)) levels[levels.length - 1] = true;
     else if (QUERY_FOLLOWS.test(token.text) && !isPartOfOption) levels[levels.length - 1] = false;
+
+    const phrase = `${code[place - 2]?.text} ${before}`;
+    if (token.kind === "string" && PASSWORD_FOLLOWS.test(phrase)) secrets.add(token);
 
     if (before !== "=") continue;
     if (levels.at(-1) && isSecret(sql.slice(optionStart, token.start), token)) secrets.add(token);
