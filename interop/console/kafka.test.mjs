@@ -77,6 +77,16 @@ test("a lag and a reset cover the partitions without a commit", async () => {
   assert.equal(pace.rate, 0);
 });
 
+test("a group is not caught up while records with a future timestamp wait", async () => {
+  await run("topic create ahead");
+  const record = { timestamp: String(Date.now() + DAY), value: { format: "text", text: "soon" } };
+  await api.send("POST", "api/topics/ahead/import", [record, record]);
+  await run("group reset early --topic ahead --to-earliest --execute");
+  await visit("groups/early");
+  await figure("Lag", read("ahead").length);
+  await figure("Catches up", "Not reading");
+});
+
 test("filtered records are newest first across partitions, and count once", async () => {
   await run("topic create days --partitions 2");
   const now = Date.now();

@@ -62,7 +62,8 @@ async fn read_ages(
                 };
                 if waiting.remove(&batch.at).is_some() && record.timestamp >= 0 {
                     let age = jiff::Timestamp::now().as_millisecond() - record.timestamp;
-                    ages.insert(batch.at.clone(), age.max(0));
+                    // A record from a clock that is ahead waits too, and 0 would deny that.
+                    ages.insert(batch.at.clone(), age.max(1));
                 }
                 consumer.unassign(&batch.at);
             }
