@@ -75,6 +75,20 @@ export async function openBrowser(address, options = {}) {
         .catch(async () => assert.fail(await element.innerText()));
       await ui.settled();
     },
+    /** Drops a file on the page. @param {string} name @param {string | Buffer} content */
+    async drop(name, content) {
+      await ui.settled();
+      const dataTransfer = await page.evaluateHandle(
+        ([name, base64]) => {
+          const transfer = new DataTransfer();
+          const bytes = Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
+          transfer.items.add(new File([bytes], name));
+          return transfer;
+        },
+        [name, Buffer.from(content).toString("base64")],
+      );
+      await page.dispatchEvent("h1", "drop", { dataTransfer });
+    },
     /** Fails if the browser has complained since the last call. @param {...(RegExp | undefined)} expected */
     assertQuiet(...expected) {
       assert.deepEqual(

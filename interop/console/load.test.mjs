@@ -29,19 +29,6 @@ const sql = (ksql) => new Client(dev.console).send("POST", "sql/ksql", { ksql })
 const drawnOnly = (...points) =>
   page.locator(`figure[aria-label="${points.join(", ")}"]`).waitFor();
 
-/** @param {string} name @param {string} text */
-async function drop(name, text) {
-  const dataTransfer = await page.evaluateHandle(
-    ([name, text]) => {
-      const transfer = new DataTransfer();
-      transfer.items.add(new File([text], name));
-      return transfer;
-    },
-    [name, text],
-  );
-  await page.dispatchEvent("h1", "drop", { dataTransfer });
-}
-
 /** @param {string} format */
 async function downloaded(format) {
   const [download] = await Promise.all([page.waitForEvent("download"), ui.press(format)]);
@@ -102,7 +89,7 @@ for (const width of [1360, 360]) {
   test(`a dropped file becomes a live chart at ${width} pixels`, async () => {
     await page.setViewportSize({ width, height: 900 });
     await ui.visit("topics");
-    await drop(`Sales ${width}.csv`, SALES);
+    await ui.drop(`Sales ${width}.csv`, SALES);
     await ui.press("day first");
     await ui.seen(/line 4: the row has 1 columns/);
     if (width === 360)
@@ -153,7 +140,7 @@ for (const width of [1360, 360]) {
 
 test("a corrected file changes its table, and a large loss is asked about", async () => {
   await ui.visit("topics");
-  await drop("Sales 1360.csv", "Region;Sold;Amount\nEast;21.02.2026;7,5\n");
+  await ui.drop("Sales 1360.csv", "Region;Sold;Amount\nEast;21.02.2026;7,5\n");
   await ui.seen(/sales_1360 gets 3 columns/);
   await ui.press("Load", ui.dialog);
   await ui.press("replace them");
@@ -239,7 +226,7 @@ test("a live result shows the error of its view until that is mended", async () 
 });
 
 test("a result says what it leaves out, and the page shows its dialect", async () => {
-  await drop("events.csv", SALES);
+  await ui.drop("events.csv", SALES);
   await ui.dialog.getByLabel("Load into").selectOption("stream");
   await ui.press("day first");
   await ui.confirm("Load");
@@ -281,7 +268,7 @@ test("a live table sorts intervals by their length", async () => {
 
 test("a file whose stream exists can still be added to it", async () => {
   await ui.visit("topics");
-  await drop("events.csv", `${SALES}West;25.02.2026;1\n`);
+  await ui.drop("events.csv", `${SALES}West;25.02.2026;1\n`);
   await ui.press("Use a stream");
   await ui.seen(/events gets 3 columns/);
   await ui.confirm("Load");

@@ -29,23 +29,8 @@ function drawn(measure, values) {
   return page.locator(`figure[aria-label="${points.join(", ")}"]`).waitFor();
 }
 
-/** @param {string} name @param {string | Buffer} content */
-async function drop(name, content) {
-  await ui.settled();
-  const dataTransfer = await page.evaluateHandle(
-    ([name, base64]) => {
-      const transfer = new DataTransfer();
-      const bytes = Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
-      transfer.items.add(new File([bytes], name));
-      return transfer;
-    },
-    [name, Buffer.from(content).toString("base64")],
-  );
-  await page.dispatchEvent("h1", "drop", { dataTransfer });
-}
-
 async function load(name, content, choice) {
-  await drop(name, content);
+  await ui.drop(name, content);
   if (choice) await ui.dialog.getByLabel("Replace or add").selectOption({ label: choice });
   await ui.confirm("Load");
 }
@@ -111,7 +96,7 @@ test("a correction under another name replaces its file, and the live chart foll
   await drawn("sum_units", { East: 2 + 3, West: 40 });
 
   const corrected = sales("East,2,500", "East,3,100", "West,4,70");
-  await drop("Sales 2026 (1).csv", corrected);
+  await ui.drop("Sales 2026 (1).csv", corrected);
   await ui.seen("This file has the same columns as sales_2026.");
   await ui.look("load-destination");
   await ui.dialog
@@ -198,7 +183,7 @@ test("the rows of a file without a key are sent to a topic, also equal ones", as
 test("Cancel stops a load, which writes nothing", async () => {
   const rows = Array.from({ length: 60_000 }, (_, index) => `gate ${index % 7},${index}`);
   await ui.visit("topics");
-  await drop("passages.csv", csv("gate,seconds", rows));
+  await ui.drop("passages.csv", csv("gate,seconds", rows));
   await ui.seen(/passages gets 2 columns/);
 
   const loading = page.waitForResponse(/uploads\/.*\/load/);
