@@ -103,22 +103,29 @@ impl<'a> RawJson<'a> {
     }
 }
 
-/// Returns the text of a value, without Connect's envelope. A file's line is a string in that.
+/// Returns the JSON of a value as the decoder opens it, or `None` if it is no text.
 pub fn document(bytes: &[u8]) -> Option<Cow<'_, str>> {
-    let Some(envelope) = Envelope::parse(bytes) else {
-        return Some(
-            str::from_utf8(bytes)
-                .ok()?
-                .trim_start_matches('\u{feff}')
-                .into(),
-        );
-    };
-
-    let payload = envelope.payload().ok()?;
-    if let Ok(Json::String(line)) = Json::parse(&payload) {
-        return Some(line.into_owned().into());
+    match Envelope::parse(bytes) {
+        Some(envelope) => Some(unquoted_line(envelope.payload().ok()?).into()),
+        None => Some(without_byte_order_mark(str::from_utf8(bytes).ok()?).into()),
     }
-    Some(payload.into())
+}
+
+/// Returns the content of a payload that is a string, and any other as it is. Connectors such as
+/// `FileStreamSource` put each line of JSON into a string.
+pub(crate) fn unquoted_line(payload: String) -> String {
+    if payload.starts_with('"')
+        && let Ok(Json::String(line)) = Json::parse(&payload)
+    {
+        return without_byte_order_mark(&line).to_owned();
+    }
+    payload
+}
+
+/// The first line of a file from Windows may begin with this mark.
+#[inline]
+pub(crate) fn without_byte_order_mark(text: &str) -> &str {
+    text.strip_prefix('\u{feff}').unwrap_or(text)
 }
 
 /// Returns `rowtime`.

@@ -6,8 +6,8 @@ use super::{
     field_names::Field,
     kafka_keys,
     layout::Layout,
-    part_reader::{Document, PartReader},
-    values::misfit,
+    part_reader::{Document, Part, PartReader},
+    values::{Conventions, misfit},
 };
 use crate::{
     errors::system_error,
@@ -66,15 +66,15 @@ impl SourceDecoder {
         outage: Arc<dyn RegistryOutage>,
     ) -> Result<Self> {
         let cells = Cells::new(source);
-        let reader = |format| PartReader::new(source, format, &cells, registry);
+        let reader = |part| PartReader::new(source, part, &cells, registry);
 
         let all = Vec::from_iter(0..cells.columns.len());
         let decoder = Self {
             source: source.clone(),
             key: source.key_positions(),
             keys: RowCodec::new(&Versions::new(source.description.clone())),
-            key_reader: reader(source.key_format)?,
-            value_reader: reader(source.format)?,
+            key_reader: reader(Part::Key)?,
+            value_reader: reader(Part::Value)?,
             layout: Layout::new(source, &all),
             evaluators: Mutex::default(),
             outage,
@@ -384,25 +384,39 @@ impl SourceDecoder {
                 self.read_text(text, key, row)?;
             }
             Document::Text(text, conventions) => {
-                let mut on_stack = [Field::default(); FIELDS_ON_STACK];
-                let mut on_heap;
-                let fields = if self.cells.columns.len() <= FIELDS_ON_STACK {
-                    &mut on_stack[..]
-                } else {
-                    on_heap = vec![Field::default(); self.cells.columns.len()];
-                    &mut on_heap[..]
-                };
-                if !self.find_fields(text, fields, note_unknown)? {
-                    return Ok(false);
-                }
-
-                let fields = JsonFields {
-                    fields,
-                    conventions: *conventions,
-                };
-                self.read_fields(&fields, key, row)?;
+                return self.scan_json(text, *conventions, note_unknown, |fields| {
+                    self.read_fields(fields, key, row)
+                });
             }
         }
+        Ok(true)
+    }
+
+    /// Gives the fields of a value in JSON to `read`. Returns `false` for a deletion.
+    #[inline]
+    fn scan_json(
+        &self,
+        text: &str,
+        conventions: Conventions,
+        on_unknown: impl FnMut(&str),
+        read: impl FnOnce(&JsonFields<'_, '_>) -> Result<()>,
+    ) -> Result<bool> {
+        let mut on_stack = [Field::default(); FIELDS_ON_STACK];
+        let mut on_heap;
+        let fields = if self.cells.columns.len() <= FIELDS_ON_STACK {
+            &mut on_stack[..]
+        } else {
+            on_heap = vec![Field::default(); self.cells.columns.len()];
+            &mut on_heap[..]
+        };
+        if !self.find_fields(text, fields, on_unknown)? {
+            return Ok(false);
+        }
+
+        read(&JsonFields {
+            fields,
+            conventions,
+        })?;
         Ok(true)
     }
 

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     errors::NOT_READY,
+    record_parts::{unquoted_line, without_byte_order_mark},
     source::{Envelope, RecordFormat, TopicSource},
 };
 use bytes::Bytes;
@@ -29,10 +30,18 @@ pub(super) enum Document<'a> {
     Record(Cow<'a, Arc<WriterSchema>>),
 }
 
+/// Which half of a record a reader opens.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Part {
+    Key,
+    Value,
+}
+
 pub(super) struct PartReader {
     pub names: FieldNames,
     /// The columns for which it warns if a reader's schema would change them.
     pub watched_columns: Vec<usize>,
+    part: Part,
     format: RecordFormat,
     envelope: Envelope,
     reading: Reading,
@@ -46,10 +55,14 @@ pub(super) struct PartReader {
 impl PartReader {
     pub(super) fn new(
         source: &TopicSource,
-        format: RecordFormat,
+        part: Part,
         cells: &Cells,
         registry: Option<&Arc<dyn Registry>>,
     ) -> Result<Self> {
+        let format = match part {
+            Part::Key => source.key_format,
+            Part::Value => source.format,
+        };
         let registered = match format {
             RecordFormat::Avro => Some(Format::Avro),
             RecordFormat::Protobuf => Some(Format::Protobuf),
@@ -69,6 +82,7 @@ impl PartReader {
         Ok(Self {
             names: FieldNames::new(columns, format),
             watched_columns: Vec::new(),
+            part,
             format,
             envelope: source.envelope,
             reading: match source.reader_schema {
@@ -112,7 +126,20 @@ impl PartReader {
                     && let Some(both) = WithSchema::parse(bytes)
                     && !self.declares_wrapper =>
             {
-                (both.payload().map_err(misfit)?.into(), both.has_schema())
+                let payload = both.payload().map_err(misfit)?;
+                match self.part {
+                    // A key may well be a string, but a row must be an object.
+                    Part::Key => (payload.into(), both.has_schema()),
+                    Part::Value => {
+                        // The schema of a line says nothing about the fields in it.
+                        let has_schema = both.has_schema() && !payload.starts_with('"');
+                        (unquoted_line(payload).into(), has_schema)
+                    }
+                }
+            }
+            RecordFormat::Json => {
+                let text = str::from_utf8(bytes).map_err(misfit)?;
+                (without_byte_order_mark(text).into(), false)
             }
             _ => (str::from_utf8(bytes).map_err(misfit)?.into(), false),
         };

@@ -12,7 +12,9 @@ use query::{Type, Value};
 use schema::{
     RawField,
     data::{Decimal, Value as Datum},
+    infer::UNDECLARED_SCALE,
 };
+use sql_values::data::numeric::trim;
 
 #[inline]
 pub(super) fn convert(
@@ -46,7 +48,11 @@ pub(super) fn convert(
         (RawField::Bytes(bytes), &Shape::Decimal { scale }, Type::Numeric)
             if is_usual_decimal(bytes, scale) =>
         {
-            Value::numeric(Decimal::from_signed_bytes(bytes, scale))
+            let number = Decimal::from_signed_bytes(bytes, scale);
+            match scale {
+                UNDECLARED_SCALE => Value::numeric(trim(&number)),
+                _ => Value::numeric(number),
+            }
         }
         _ => return None,
     })

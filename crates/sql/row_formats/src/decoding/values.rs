@@ -3,7 +3,7 @@ use super::protobuf::message_text;
 use crate::source::TimestampUnit;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use query::{Error, Result, SqlState, Type, Value, Zone};
-use schema::json::Json;
+use schema::{infer::without_padding, json::Json};
 use std::{fmt::Display, ops::RangeInclusive};
 
 /// What Debezium sends for a long value that has not changed: as text, in base64, and as a UUID.
@@ -89,12 +89,14 @@ pub(super) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) ->
             "the time {digits:.80} has no unit; declare a bigint, and convert it in a view, or \
              set timestamp_unit for a timestamp"
         ))),
+        // A JDBC source pads a `numeric` that declares no scale.
+        (Json::Number(digits), Type::Numeric) => parse(without_padding(digits)),
         (Json::Number(digits), _) => parse(digits),
         (Json::Object(_), _)
             if conventions == Conventions::Protobuf
                 && let Some(text) = message_text(json, kind) =>
         {
-            parse(&text)
+            parse(without_padding(&text))
         }
         _ => parse(&json.to_string()),
     }

@@ -145,7 +145,10 @@ fn json_key(keys: &[&[u8]]) -> Option<KeyContent> {
 
     let survey = JsonSurvey::new(keys);
     let mut fields = survey.narrow_columns();
-    if survey.others > 0 || fields.is_empty() {
+
+    // The decoder takes a key that is a string as that, even if it has JSON in it.
+    let is_string = schema.is_some_and(|it| it.type_name() == Some("string"));
+    if is_string || survey.others > 0 || fields.is_empty() {
         let schema = schema.filter(|it| it.type_name().is_some())?;
         return Some(KeyContent::Bare(
             declared_type(schema).unwrap_or(Type::Numeric),

@@ -1,6 +1,6 @@
 use super::{columns::Naming, *};
 use crate::decoding::decoder::{
-    RegistryOutage,
+    RegistryOutage, SourceDecoder,
     undeclared::{TopicRecord, UndeclaredDecoder},
 };
 use bytes::Bytes;
@@ -105,4 +105,41 @@ fn the_names_of_a_topic_differ_only_in_what_does_not_fit() {
         assert_eq!(decoded(value, Naming::Bare), bare, "{value:?}");
         assert_eq!(decoded(value, Naming::Qualified), qualified, "{value:?}");
     }
+}
+
+/// Returns the first field of a value under its topic's bare name, and in a source with `*`.
+fn in_both(value: &'static str) -> [String; 2] {
+    let (columns, topic) = shape_of(value).table("t", Naming::Bare);
+    let record = record(Some(value));
+
+    let bare = UndeclaredDecoder::new(&topic, (&columns, &[0]), None, Arc::new(NoOutage)).unwrap();
+    let mut bare_row = vec![Value::Null; columns.len()];
+    bare.decode(0, &record, &mut bare_row).unwrap();
+
+    let source = SourceDecoder::new(&topic.fields, None, Arc::new(NoOutage)).unwrap();
+    let source_row = source.decode(0, &record).unwrap().row.unwrap().unwrap();
+
+    [bare_row, source_row].map(|row| row[0].to_text(columns[0].kind, &Zone::utc()))
+}
+
+#[test]
+fn a_source_reads_what_a_bare_name_reads() {
+    let padded = format!(r#"{{"a":10.5{}}}"#, "0".repeat(126));
+    for (value, expected) in [
+        (r#"{"schema":{"type":"string"},"payload":"{\"a\":1}"}"#, "1"),
+        (r#"{"schema":null,"payload":"\ufeff{\"a\":2}"}"#, "2"),
+        (r#"{"schema":null,"payload":{"a":3}}"#, "3"),
+        ("\u{feff}{\"a\":4}", "4"),
+        (&*padded.leak(), "10.5"),
+        (r#"{"a":10.50}"#, "10.50"),
+    ] {
+        assert_eq!(in_both(value), [expected; 2], "{value}");
+    }
+}
+
+#[test]
+fn a_key_that_is_a_string_with_json_is_text() {
+    let key = br#"{"schema":{"type":"string"},"payload":"{\"id\":1}"}"#;
+    let shape = plain::key_shape(&[key]);
+    assert!(matches!(shape.content, KeyContent::Bare(Type::Text)));
 }

@@ -129,6 +129,7 @@ const AVRO_FIELDS: &[(&str, &[&str])] = &[
     (r#""bytes""#, &[r#""\u0000ÿ""#]),
     (r#"{"type":"enum","name":"E","symbols":["A"]}"#, &[r#""A""#]),
     (r#"{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}"#, &["1.25", "-1000"]),
+    (r#"{"type":"bytes","logicalType":"decimal","precision":200,"scale":127}"#, &["10.5", "100", "0"]),
     (r#"{"type":"int","logicalType":"date"}"#, &["20000", "2147483647"]),
     (r#"{"type":"long","logicalType":"time-micros"}"#, &["1", "-1"]),
     (r#"{"type":"long","logicalType":"timestamp-millis"}"#, &["-1", "9223372036854775807"]),

@@ -2,17 +2,16 @@
 //!
 //! Its columns are only inferred. So it checks none that is not wanted, and tells a field that does
 //! not fit from a record that cannot be read.
-use super::{FIELDS_ON_STACK, RegistryOutage, SourceDecoder};
+use super::{RegistryOutage, SourceDecoder};
 use crate::{
     decoding::{
-        cells::{JsonFields, RecordFields},
-        field_names::Field,
+        cells::RecordFields,
         kafka_keys,
         part_reader::{Document, PartReader},
         values::{Conventions, misfit, value_of},
     },
     errors::system_error,
-    record_parts::{self, document, json_string, printable},
+    record_parts::{self, json_string, printable},
     source::{
         RecordFormat,
         undeclared::{Place, RowRule, UndeclaredTopic},
@@ -20,8 +19,7 @@ use crate::{
 };
 use bytes::Bytes;
 use query::{Column, Error, Result, Type, Value};
-use schema::{infer::UNDECLARED_SCALE, json::Json, registry::Registry};
-use sql_values::data::numeric::trim;
+use schema::{json::Json, registry::Registry};
 use std::{borrow::Cow, sync::Arc};
 use streams::InputRecord;
 
@@ -165,7 +163,7 @@ impl UndeclaredDecoder {
     fn read_fields(&self, bytes: &Bytes, row: &mut [Value], flaws: &mut Vec<Flaw>) -> Result<bool> {
         let decoder = &self.decoder;
         let format = decoder.source.format;
-        let (text, conventions) = match self.open(&decoder.value_reader, format, bytes)? {
+        let (text, conventions) = match decoder.value_reader.open(bytes, &decoder.cells)? {
             Document::Record(schema) => {
                 return schema.scan(bytes, |fields| {
                     self.fill(|index| fields.cell(index, &decoder.cells), row, flaws);
@@ -180,34 +178,20 @@ impl UndeclaredDecoder {
             Document::Text(text, conventions) => (text, conventions),
         };
 
-        let width = decoder.cells.columns.len();
-        let mut on_stack = [Field::default(); FIELDS_ON_STACK];
-        let mut on_heap;
-        let fields = if width <= FIELDS_ON_STACK {
-            &mut on_stack[..]
-        } else {
-            on_heap = vec![Field::default(); width];
-            &mut on_heap[..]
-        };
-
         let mut new_field = None;
         let note_unknown = |name: &str| {
             if self.reports_new_fields && format == RecordFormat::Json {
                 new_field.get_or_insert_with(|| format!("{name:.80}"));
             }
         };
-        let found = decoder.find_fields(&text, fields, note_unknown);
-        if !found.map_err(|_| misfit(format!("the value is no JSON object: {text:.80}")))? {
-            return Ok(false);
-        }
+        let found = decoder.scan_json(&text, conventions, note_unknown, |fields| {
+            self.fill(|index| fields.cell(index, &decoder.cells), row, flaws);
+            Ok(())
+        });
 
-        let fields = JsonFields {
-            fields,
-            conventions,
-        };
-        self.fill(|index| fields.cell(index, &decoder.cells), row, flaws);
+        let has_row = found.map_err(|_| misfit(format!("the value is no JSON object: {text:.80}")))?;
         flaws.extend(new_field.map(Flaw::NewField));
-        Ok(true)
+        Ok(has_row)
     }
 
     #[inline]
@@ -219,10 +203,6 @@ impl UndeclaredDecoder {
     ) {
         for &(column, index) in &self.fields {
             row[column] = match cell(index) {
-                // A JDBC source pads a `numeric` that declares no scale.
-                Ok(Value::Numeric(number)) if number.scale() == UNDECLARED_SCALE => {
-                    Value::numeric(trim(&number))
-                }
                 Ok(value) => value,
                 Err(error) => {
                     flaws.push(Flaw::Column(column, error));
@@ -232,29 +212,12 @@ impl UndeclaredDecoder {
         }
     }
 
-    /// Plain JSON is opened as its sample was, so a file's line in Connect's envelope counts too.
-    #[inline]
-    fn open<'a>(
-        &'a self,
-        reader: &'a PartReader,
-        format: RecordFormat,
-        bytes: &'a Bytes,
-    ) -> Result<Document<'a>> {
-        if format == RecordFormat::Json
-            && let Some(text) = document(bytes)
-        {
-            return Ok(Document::Text(text, Conventions::Plain));
-        }
-        reader.open(bytes, &self.decoder.cells)
-    }
-
     fn text_of<'a>(
         &'a self,
         reader: &'a PartReader,
-        format: RecordFormat,
         bytes: &'a Bytes,
     ) -> Result<(Cow<'a, str>, Conventions)> {
-        Ok(match self.open(reader, format, bytes)? {
+        Ok(match reader.open(bytes, &self.decoder.cells)? {
             Document::Text(text, conventions) => (text, conventions),
             Document::Record(schema) => (schema.text(bytes)?.into(), schema.conventions()),
         })
@@ -268,13 +231,9 @@ impl UndeclaredDecoder {
         match self.decoder.source.key_format {
             RecordFormat::Text if kind == Type::Text => Ok(printable(bytes).into()),
             RecordFormat::Text | RecordFormat::Kafka => kafka_keys::value_of(bytes, kind),
-            format => {
-                let (text, conventions) = self.text_of(&self.decoder.key_reader, format, bytes)?;
-
-                // A string in Connect's envelope has lost its quotes.
-                let is_string = kind == Type::Text && format == RecordFormat::Json;
-                let parsed = Json::parse(&text).ok().filter(|_| !is_string);
-                let json = parsed.unwrap_or_else(|| Json::String(Cow::Borrowed(&text)));
+            _ => {
+                let (text, conventions) = self.text_of(&self.decoder.key_reader, bytes)?;
+                let json = Json::parse(&text).unwrap_or(Json::String(Cow::Borrowed(&text)));
                 value_of(&json, kind, conventions)
             }
         }
@@ -286,7 +245,7 @@ impl UndeclaredDecoder {
             return Value::Null;
         };
         let decoder = &self.decoder;
-        let text = match self.text_of(&decoder.value_reader, decoder.source.format, bytes) {
+        let text = match self.text_of(&decoder.value_reader, bytes) {
             Ok((text, _)) => text,
             // A record of another format loses nothing as a string, unlike one without its schema.
             Err(error) => {
