@@ -1,7 +1,7 @@
 //! What readers notice in records that still become rows of their source.
 use crate::source::TopicSource;
 use parking_lot::{Mutex, RwLock};
-use query::quote_identifier;
+use query::{Type, quote_identifier};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeSet,
@@ -21,6 +21,9 @@ pub struct Findings {
     /// The columns whose declared type has rounded a value.
     #[serde(default)]
     rounded_columns: BTreeSet<String>,
+    /// The columns of the type `date` that have dropped a time of day.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    cut_dates: BTreeSet<String>,
     /// The columns that a reader's schema would give other values.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     unresolved_columns: BTreeSet<String>,
@@ -36,6 +39,7 @@ impl Findings {
     pub fn is_empty(&self) -> bool {
         self.new_fields.is_empty()
             && self.rounded_columns.is_empty()
+            && self.cut_dates.is_empty()
             && self.unresolved_columns.is_empty()
             && self.key_conflict.is_none()
             && self.hidden_row.is_none()
@@ -48,6 +52,7 @@ impl Findings {
         self.new_fields.extend(added);
         self.rounded_columns
             .extend(other.rounded_columns.iter().cloned());
+        self.cut_dates.extend(other.cut_dates.iter().cloned());
         self.unresolved_columns
             .extend(other.unresolved_columns.iter().cloned());
 
@@ -81,6 +86,14 @@ impl Findings {
                 "records of {topic} have more decimal places than the column \"{column}\" of their \
                  source, so its values are rounded. To keep all digits, declare its type without a \
                  precision, with CREATE OR REPLACE SOURCE or in its file"
+            ));
+        }
+
+        for column in &self.cut_dates {
+            warnings.push(format!(
+                "records of {topic} have a time of day in \"{column}\", which is a date in their \
+                 source, so the time is dropped. To keep it, declare the column as timestamptz, \
+                 with CREATE OR REPLACE SOURCE or in its file"
             ));
         }
 
@@ -145,6 +158,13 @@ impl SharedFindings {
         }
     }
 
+    pub fn note_cut_date(&self, column: &str) {
+        let is_known = self.0.read().cut_dates.contains(column);
+        if !is_known {
+            self.0.write().cut_dates.insert(column.to_owned());
+        }
+    }
+
     pub fn note_unresolved(&self, column: &str) {
         let is_known = self.0.read().unresolved_columns.contains(column);
         if !is_known {
@@ -172,11 +192,12 @@ impl RunningFindings {
         let mut readers = self.0.lock();
         readers.retain(|(_, it)| it.strong_count() > 0);
 
-        // Other sources have no findings. Only a type with a modifier can round.
-        let has_modifier = source.description.columns.iter().any(|it| it.modifier >= 0);
+        // Other sources have no findings. Only a date, or a type with a modifier, can round.
+        let mut columns = source.description.columns.iter();
+        let may_round = columns.any(|it| it.modifier >= 0 || it.column().kind == Type::Date);
         if source.is_keyed()
             || source.warns_of_new_fields
-            || has_modifier
+            || may_round
             || source.can_have_reader_schema()
         {
             readers.push((source.clone(), Arc::downgrade(findings)));

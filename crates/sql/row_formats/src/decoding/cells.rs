@@ -4,7 +4,9 @@ use super::{
     field_names::Field,
     shortcuts,
     typed::are_alike,
-    values::{Conventions, epoch_timestamp, is_in_capitals, misfit, parse_text, value_of},
+    values::{
+        Conventions, DAY_MICROS, epoch_timestamp, is_in_capitals, misfit, parse_text, value_of,
+    },
 };
 use crate::{
     findings::SharedFindings,
@@ -77,6 +79,8 @@ pub(super) struct Cells {
     pub reader: Vec<Option<ReaderColumn>>,
     pub timestamp_unit: Option<TimestampUnit>,
     pub findings: Arc<SharedFindings>,
+    /// Whether nobody has declared the types, so that none of them may change a value.
+    pub has_inferred_types: bool,
     is_required: Vec<bool>,
     /// Connect's converter and ksqlDB write times as numbers, whose unit only their JSON Schema has.
     connect_times: Vec<Option<TimeShape>>,
@@ -98,6 +102,7 @@ impl Cells {
             reader: declared.iter().map(|it| reader_of(&it.name)).collect(),
             timestamp_unit: source.timestamp_unit,
             findings: Arc::default(),
+            has_inferred_types: false,
             is_required: declared.iter().map(|it| it.rules.is_required).collect(),
             warns_of_rounding: source.format != RecordFormat::TableRows,
             warns_of_capitals: source.format == RecordFormat::JsonSchema
@@ -132,11 +137,31 @@ impl Cells {
         }
 
         let tree = json.to_tree();
+        if let (Json::String(text), Type::Date) = (&tree, kind)
+            && has_time_of_day(text)
+        {
+            self.admit_cut_time(index, text)?;
+        }
+
         let value = self.connect_time(index, &tree).map(Ok);
         self.read_cell(
             index,
             value.unwrap_or_else(|| self.json_value(&tree, kind, conventions)),
         )
+    }
+
+    /// A declared `date` drops a time of day, as a declared scale rounds.
+    #[cold]
+    fn admit_cut_time(&self, index: usize, text: &str) -> Result<()> {
+        let name = &self.columns[index].name;
+        if self.has_inferred_types {
+            return Err(misfit(format!(
+                "column \"{name}\": a date cannot hold the time of \"{text:.80}\""
+            )));
+        }
+
+        self.findings.note_cut_date(name);
+        Ok(())
     }
 
     fn connect_time(&self, index: usize, json: &Json<'_>) -> Option<Value> {
@@ -216,5 +241,14 @@ fn may_round(column: &Column) -> bool {
         && matches!(
             column.kind.element().unwrap_or(column.kind),
             Type::Numeric | Type::Time | Type::Timestamp | Type::TimestampTz
+        )
+}
+
+/// Whether a text has a date with another time than midnight.
+fn has_time_of_day(text: &str) -> bool {
+    text.len() > "2026-01-31".len()
+        && matches!(
+            parse_text(text, Type::Timestamp),
+            Ok(Value::Timestamp(micros)) if micros % DAY_MICROS != 0
         )
 }

@@ -143,3 +143,24 @@ fn a_key_that_is_a_string_with_json_is_text() {
     let shape = plain::key_shape(&[key]);
     assert!(matches!(shape.content, KeyContent::Bare(Type::Text)));
 }
+
+#[test]
+fn a_time_in_a_column_of_dates_is_not_cut_unnoticed() {
+    let (columns, topic) = shape_of(r#"{"day":"2026-01-31"}"#).table("t", Naming::Bare);
+    let bare = UndeclaredDecoder::new(&topic, (&columns, &[0]), None, Arc::new(NoOutage)).unwrap();
+    let source = SourceDecoder::new(&topic.fields, None, Arc::new(NoOutage)).unwrap();
+
+    for (value, is_cut) in [
+        (r#"{"day":"2026-02-01"}"#, false),
+        (r#"{"day":"2026-02-01T00:00:00Z"}"#, false),
+        (r#"{"day":"2026-02-01T10:00:00Z"}"#, true),
+    ] {
+        let record = record(Some(value));
+        let mut row = vec![Value::Null; columns.len()];
+        let outcome = bare.decode(0, &record, &mut row).unwrap();
+        assert_eq!(matches!(outcome, TopicRecord::Unfit(_)), is_cut, "{value}");
+
+        source.decode(0, &record).unwrap().row.unwrap();
+        assert_eq!(source.findings().get().is_empty(), !is_cut, "{value}");
+    }
+}

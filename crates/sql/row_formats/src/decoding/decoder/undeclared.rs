@@ -83,9 +83,12 @@ impl UndeclaredDecoder {
             }
         }
 
+        let mut decoder = SourceDecoder::new(&topic.fields, registry, outage)?.reading(&[]);
+        decoder.cells.has_inferred_types = true;
+
         let wants_all = (0..columns.len()).all(|it| columns[it].is_hidden || wanted.contains(&it));
         Ok(Self {
-            decoder: SourceDecoder::new(&topic.fields, registry, outage)?.reading(&[]),
+            decoder,
             rows: topic.rows,
             columns: columns.to_vec(),
             fields,
@@ -189,7 +192,8 @@ impl UndeclaredDecoder {
             Ok(())
         });
 
-        let has_row = found.map_err(|_| misfit(format!("the value is no JSON object: {text:.80}")))?;
+        let has_row =
+            found.map_err(|_| misfit(format!("the value is no JSON object: {text:.80}")))?;
         flaws.extend(new_field.map(Flaw::NewField));
         Ok(has_row)
     }
