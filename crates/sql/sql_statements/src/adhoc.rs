@@ -3,15 +3,15 @@
 //! A query runs on a thread of its own, and blocks while it waits for records. Its `control` ends
 //! it, and limits how many queries compute at a time. `execution` checks rights and `limits`, and
 //! scans what `pushdown` has chosen. `guest` has ksqlDB's streams and tables, and `topic_table` the
-//! undeclared topics. A long scan has a `read_ahead`, whose workers decode `chunk`s.
+//! undeclared topics. A long scan has a `read_ahead`, whose workers decode `morsel`s.
 
 mod batch;
-mod chunk;
 pub mod control;
 pub mod execution;
 pub mod guest;
 pub mod limits;
 pub(crate) mod metrics;
+mod morsel;
 pub mod problem;
 pub mod pushdown;
 mod read_ahead;

@@ -1,6 +1,6 @@
 //! The unfinished work of a subtask. It is stored for a commit, so that an epoch can span several.
 //!
-//! The stored form is one row, cut into entries that each fit into a record.
+//! The stored form is one row, cut into pieces that each fit into a record.
 use crate::{
     change::{BUFFER_BYTES, Change, Cursor, bytes_of, decode_row, encoded},
     host::{Error, Result, State},
@@ -9,14 +9,14 @@ use crate::{
 use query::Value;
 use std::collections::VecDeque;
 
-const CHUNK_BYTES: usize = BUFFER_BYTES / 8;
+const PIECE_BYTES: usize = BUFFER_BYTES / 8;
 const DAMAGED: Error = Error::Corrupt("the work of a paused subtask cannot be read");
 
 pub(super) struct Worklist {
     /// The changes that wait for each node.
     pub queues: Vec<VecDeque<Change>>,
     pub ending: Option<Ending>,
-    stored_chunks: u32,
+    stored_pieces: u32,
 }
 
 /// The end of an epoch, on its way through the nodes.
@@ -32,16 +32,16 @@ impl Worklist {
         Self {
             queues: vec![VecDeque::new(); node_count],
             ending: None,
-            stored_chunks: 0,
+            stored_pieces: 0,
         }
     }
 
     pub(super) fn load(node_count: usize, state: &mut dyn State) -> Result<Self> {
         let mut worklist = Self::empty(node_count);
         let mut bytes = Vec::new();
-        while let Some(chunk) = state.get(&chunk_key(worklist.stored_chunks))? {
-            bytes.extend(chunk);
-            worklist.stored_chunks += 1;
+        while let Some(piece) = state.get(&piece_key(worklist.stored_pieces))? {
+            bytes.extend(piece);
+            worklist.stored_pieces += 1;
         }
 
         if !bytes.is_empty() {
@@ -55,17 +55,17 @@ impl Worklist {
     }
 
     pub(super) fn save(&mut self, state: &mut dyn State) -> Result<()> {
-        let earlier_chunks = std::mem::take(&mut self.stored_chunks);
+        let earlier_pieces = std::mem::take(&mut self.stored_pieces);
         if self.is_empty() {
             // An idle view should not keep the memory of its largest epoch.
             self.queues.fill_with(VecDeque::new);
         } else {
-            for chunk in encoded(&self.to_fields()).chunks(CHUNK_BYTES) {
-                state.put(&chunk_key(self.stored_chunks), chunk)?;
-                self.stored_chunks += 1;
+            for piece in encoded(&self.to_fields()).chunks(PIECE_BYTES) {
+                state.put(&piece_key(self.stored_pieces), piece)?;
+                self.stored_pieces += 1;
             }
         }
-        (self.stored_chunks..earlier_chunks).try_for_each(|index| state.delete(&chunk_key(index)))
+        (self.stored_pieces..earlier_pieces).try_for_each(|index| state.delete(&piece_key(index)))
     }
 
     fn to_fields(&self) -> Vec<Value> {
@@ -119,7 +119,7 @@ impl Worklist {
     }
 }
 
-fn chunk_key(index: u32) -> Vec<u8> {
+fn piece_key(index: u32) -> Vec<u8> {
     let [table] = Table::of(Table::SUBTASK);
     [table.prefix(), &index.to_be_bytes()].concat()
 }

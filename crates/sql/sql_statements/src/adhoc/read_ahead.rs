@@ -1,30 +1,30 @@
-//! Lets worker threads decode the chunks that a scan will need next.
+//! Lets worker threads decode the morsels that a scan will need next.
 //!
-//! The query gets the chunks in the order in which they were fetched. So its rows, and what it
+//! The query gets the morsels in the order in which they were fetched. So its rows, and what it
 //! hears of bad records, do not depend on the number of threads, and a single partition gains as
-//! much as many do. The query never waits for a chunk that no worker has begun: it then does the
+//! much as many do. The query never waits for a morsel that no worker has begun: it then does the
 //! work itself.
 use super::{
-    chunk::{Chunk, MAX_DECODED_BYTES},
+    morsel::{MAX_DECODED_BYTES, Morsel},
     record_decoder::RecordDecoder,
 };
 use parking_lot::{Condvar, Mutex};
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 
-/// A worker ends after so long without a chunk, so that another scan can have its permit.
+/// A worker ends after so long without a morsel, so that another scan can have its permit.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// The chunks of one scan that are fetched, and that the query has not reached.
+/// The morsels of one scan that are fetched, and that the query has not reached.
 #[derive(Default)]
 pub(super) struct ReadAhead {
-    /// Has the last of the pending chunks, which nobody has begun to decode.
+    /// Has the last of the pending morsels, which nobody has begun to decode.
     queue: Arc<Queue>,
-    pending: VecDeque<PendingChunk>,
+    pending: VecDeque<PendingMorsel>,
 }
 
-struct PendingChunk {
-    decoded: oneshot::Receiver<Chunk>,
+struct PendingMorsel {
+    decoded: oneshot::Receiver<Morsel>,
     /// What its batches and its rows can take.
     memory_bytes: usize,
 }
@@ -41,46 +41,50 @@ struct QueueState {
     is_closed: bool,
 }
 
-/// A chunk to decode.
+/// A morsel to decode.
 pub(super) struct Job {
-    chunk: Chunk,
-    reply: oneshot::Sender<Chunk>,
+    morsel: Morsel,
+    reply: oneshot::Sender<Morsel>,
 }
 
 /// What the query's thread does next.
 pub(super) enum Action {
-    /// Go on with this chunk.
-    Read(Chunk),
-    /// A worker has the next chunk. Decode a later one meanwhile.
+    /// Go on with this morsel.
+    Read(Morsel),
+    /// A worker has the next morsel. Decode a later one meanwhile.
     Help(Job),
-    /// Take the next chunk from this channel. It is ready, or there is nothing else to do.
-    Wait(oneshot::Receiver<Chunk>),
+    /// Take the next morsel from this channel. It is ready, or there is nothing else to do.
+    Wait(oneshot::Receiver<Morsel>),
 }
 
 impl ReadAhead {
-    pub(super) fn chunk_count(&self) -> usize {
+    pub(super) fn morsel_count(&self) -> usize {
         self.pending.len()
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.pending.iter().map(|chunk| chunk.memory_bytes).sum()
+        self.pending.iter().map(|morsel| morsel.memory_bytes).sum()
     }
 
-    /// Adds a chunk. Returns whether a further worker would have something to do.
-    pub(super) fn push(&mut self, chunk: Chunk) -> bool {
-        let batch_bytes: usize = chunk.batches.iter().map(|batch| batch.memory_bytes).sum();
+    /// Adds a morsel. Returns whether a further worker would have something to do.
+    pub(super) fn push(&mut self, morsel: Morsel) -> bool {
+        let batch_bytes: usize = morsel.batches.iter().map(|batch| batch.memory_bytes).sum();
         let (reply, decoded) = oneshot::channel();
-        self.pending.push_back(PendingChunk {
+        self.pending.push_back(PendingMorsel {
             decoded,
             memory_bytes: batch_bytes + MAX_DECODED_BYTES,
         });
 
-        self.queue.state.lock().jobs.push_back(Job { chunk, reply });
+        self.queue
+            .state
+            .lock()
+            .jobs
+            .push_back(Job { morsel, reply });
         let has_idle_worker = self.queue.has_changed.notify_one();
         !has_idle_worker && self.pending.len() > 1
     }
 
-    /// Returns `None` if no chunk is pending.
+    /// Returns `None` if no morsel is pending.
     pub(super) fn next_action(&mut self) -> Option<Action> {
         let next = self.pending.pop_front()?;
         if !next.decoded.is_empty() {
@@ -94,7 +98,7 @@ impl ReadAhead {
                 self.pending.push_front(next);
                 Action::Help(job)
             }
-            Some(job) => Action::Read(job.chunk),
+            Some(job) => Action::Read(job.morsel),
             None => Action::Wait(next.decoded),
         })
     }
@@ -133,8 +137,8 @@ impl Queue {
 
 impl Job {
     pub(super) fn run(mut self, decoder: &mut RecordDecoder) {
-        self.chunk.decode(decoder);
+        self.morsel.decode(decoder);
         // The query may have ended meanwhile.
-        let _ = self.reply.send(self.chunk);
+        let _ = self.reply.send(self.morsel);
     }
 }

@@ -1,7 +1,7 @@
 //! A priority queue in an operator's store, for rows that wait and for timers.
 //!
-//! Each commit sorts the entries in memory and stores them in chunks, under the start of their
-//! first entry. So a changelog record holds many entries, and only the chunks that overlap the
+//! Each commit sorts the entries in memory and stores them in pages, under the start of their
+//! first entry. So a changelog record holds many entries, and only the pages that overlap the
 //! current entry are in memory.
 use super::{
     Context, Outcome,
@@ -14,8 +14,8 @@ use std::{
     ops::Range,
 };
 
-const CHUNK_BYTES: usize = 16 << 10;
-/// The key of a chunk has so many bytes of its first entry, besides the time.
+const PAGE_BYTES: usize = 16 << 10;
+/// The key of a page has so many bytes of its first entry, besides the time.
 const PREFIX_BYTES: usize = 120;
 /// What an entry takes in memory besides its bytes.
 const ENTRY_OVERHEAD: usize = 40;
@@ -27,10 +27,10 @@ pub(super) struct Queue {
     tag: u8,
     is_open: bool,
     unsorted: Unsorted,
-    /// The chunks that are being read. They are no longer in the store.
+    /// The pages that are being read. They are no longer in the store.
     cursors: BinaryHeap<Cursor>,
-    /// The key and the value of the first chunk.
-    first_chunk: Option<(Bytes, Bytes)>,
+    /// The key and the value of the first page.
+    first_page: Option<(Bytes, Bytes)>,
     next_number: i64,
     stored_number: i64,
 }
@@ -51,9 +51,9 @@ impl Unsorted {
         self.first_time = Some(self.first_time.map_or(time, |first| first.min(time)));
     }
 
-    /// Takes all entries in their order. In a chunk, each follows its distance in time from the one
+    /// Takes all entries in their order. In a page, each follows its distance in time from the one
     /// before.
-    fn take_chunks(&mut self, max_bytes: usize) -> Vec<Bytes> {
+    fn take_pages(&mut self, max_bytes: usize) -> Vec<Bytes> {
         let Self {
             bytes, mut entries, ..
         } = std::mem::take(self);
@@ -64,55 +64,55 @@ impl Unsorted {
         });
 
         let mut entries = entries.into_iter().peekable();
-        let mut chunks = Vec::new();
+        let mut pages = Vec::new();
         while entries.peek().is_some() {
-            let mut chunk = Vec::new();
+            let mut page = Vec::new();
             let mut previous = 0;
             while let Some((time, entry)) = entries
-                .next_if(|(_, entry)| chunk.is_empty() || chunk.len() + entry.len() <= max_bytes)
+                .next_if(|(_, entry)| page.is_empty() || page.len() + entry.len() <= max_bytes)
             {
                 write_number(
-                    &mut chunk,
+                    &mut page,
                     time.wrapping_sub(std::mem::replace(&mut previous, time)),
                 );
-                write_bytes(&mut chunk, &bytes[entry]);
+                write_bytes(&mut page, &bytes[entry]);
             }
-            chunks.push(chunk.into());
+            pages.push(page.into());
         }
-        chunks
+        pages
     }
 }
 
-/// An entry of a chunk. The earliest is the greatest, as a heap needs it.
+/// An entry of a page. The earliest is the greatest, as a heap needs it.
 struct Cursor {
     time: i64,
     range: Range<usize>,
-    chunk: Bytes,
+    page: Bytes,
 }
 
 impl Cursor {
-    fn new(chunk: Bytes) -> Outcome<Self> {
+    fn new(page: Bytes) -> Outcome<Self> {
         let mut cursor = Self {
             time: 0,
             range: 0..0,
-            chunk,
+            page,
         };
         cursor.advance().map(|_| cursor)
     }
 
     fn entry(&self) -> &[u8] {
-        &self.chunk[self.range.clone()]
+        &self.page[self.range.clone()]
     }
 
     /// Moves to the next entry, and returns whether there is one.
     fn advance(&mut self) -> Outcome<bool> {
-        let mut decoder = Decoder(&self.chunk[self.range.end..]);
+        let mut decoder = Decoder(&self.page[self.range.end..]);
         if decoder.0.is_empty() {
             return Ok(false);
         }
         self.time = self.time.wrapping_add(decoder.number()?);
         let length = decoder.bytes()?.len();
-        let end = self.chunk.len() - decoder.0.len();
+        let end = self.page.len() - decoder.0.len();
         self.range = end - length..end;
         Ok(true)
     }
@@ -148,7 +148,7 @@ impl Queue {
             is_open: false,
             unsorted: Unsorted::default(),
             cursors: BinaryHeap::new(),
-            first_chunk: None,
+            first_page: None,
             next_number: 0,
             stored_number: 0,
         }
@@ -160,7 +160,7 @@ impl Queue {
                 .get(&[self.tag])?
                 .map_or(Ok(0), |number| from_sortable(&number))?;
             self.next_number = self.stored_number;
-            self.first_chunk = context
+            self.first_page = context
                 .scan(&vec![self.tag, 0].into(), &behind(&[self.tag]), 1)?
                 .pop();
         }
@@ -184,7 +184,7 @@ impl Queue {
     fn first_times(&mut self, context: &Context<'_, '_>) -> Outcome<[i64; 2]> {
         self.open(context)?;
         let stored = self
-            .first_chunk
+            .first_page
             .as_ref()
             .map_or(Ok(i64::MAX), |(key, _)| from_sortable(&key[1..]))?;
         let sorted = self.cursors.peek().map_or(i64::MAX, |cursor| cursor.time);
@@ -216,7 +216,7 @@ impl Queue {
         let Some(mut cursor) = self.cursors.peek_mut() else {
             return Ok(None);
         };
-        let entry = cursor.chunk.slice(cursor.range.clone());
+        let entry = cursor.page.slice(cursor.range.clone());
         if !cursor.advance()? {
             PeekMut::pop(cursor);
         }
@@ -236,8 +236,8 @@ impl Queue {
             }
 
             if self.unsorted.first_time == Some(time) {
-                for chunk in self.unsorted.take_chunks(usize::MAX) {
-                    self.cursors.push(Cursor::new(chunk)?);
+                for page in self.unsorted.take_pages(usize::MAX) {
+                    self.cursors.push(Cursor::new(page)?);
                 }
             }
 
@@ -250,12 +250,12 @@ impl Queue {
                             .is_none_or(|cursor| may_precede(key, cursor.entry())))
             };
 
-            let Some((key, chunk)) = self.first_chunk.take_if(is_next) else {
+            let Some((key, page)) = self.first_page.take_if(is_next) else {
                 return Ok(self.cursors.peek().map(|cursor| (time, cursor.entry())));
             };
-            self.cursors.push(Cursor::new(chunk)?);
+            self.cursors.push(Cursor::new(page)?);
             context.put(&key, None)?;
-            self.first_chunk = context.scan(&key, &behind(&[self.tag]), 1)?.pop();
+            self.first_page = context.scan(&key, &behind(&[self.tag]), 1)?.pop();
         }
     }
 
@@ -282,20 +282,20 @@ impl Queue {
             }
         }
 
-        for chunk in self.unsorted.take_chunks(CHUNK_BYTES) {
-            let first = Cursor::new(chunk.clone())?;
-            let key = chunk_key(
+        for page in self.unsorted.take_pages(PAGE_BYTES) {
+            let first = Cursor::new(page.clone())?;
+            let key = page_key(
                 self.tag,
                 (first.time, first.entry()),
                 self.next_number(context)?,
             );
-            context.put(&key, Some(chunk.clone()))?;
+            context.put(&key, Some(page.clone()))?;
             if self
-                .first_chunk
+                .first_page
                 .as_ref()
                 .is_none_or(|(first, _)| key < *first)
             {
-                self.first_chunk = Some((key, chunk));
+                self.first_page = Some((key, page));
             }
         }
 
@@ -309,7 +309,7 @@ impl Queue {
     }
 }
 
-fn chunk_key(tag: u8, (time, first_entry): (i64, &[u8]), number: [u8; 8]) -> Bytes {
+fn page_key(tag: u8, (time, first_entry): (i64, &[u8]), number: [u8; 8]) -> Bytes {
     let mut prefix = [0; PREFIX_BYTES];
     let length = first_entry.len().min(PREFIX_BYTES);
     prefix[..length].copy_from_slice(&first_entry[..length]);
@@ -318,8 +318,8 @@ fn chunk_key(tag: u8, (time, first_entry): (i64, &[u8]), number: [u8; 8]) -> Byt
         .into()
 }
 
-/// Whether the chunk with this key can begin before an entry of the same time. If not, no later
-/// chunk can.
+/// Whether the page with this key can begin before an entry of the same time. If not, no later
+/// page can.
 fn may_precede(key: &[u8], entry: &[u8]) -> bool {
     let length = entry.len().min(PREFIX_BYTES);
     key.get(9..9 + length) <= Some(&entry[..length])
@@ -330,22 +330,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chunk_stays_in_the_store_until_its_first_entry_is_next() {
-        let key = chunk_key(b'w', (5, b"bb"), sortable(1));
+    fn a_page_stays_in_the_store_until_its_first_entry_is_next() {
+        let key = page_key(b'w', (5, b"bb"), sortable(1));
         assert_eq!(
             ["a", "ba", "bb", "bba", "c"].map(|it| may_precede(&key, it.as_bytes())),
             [false, false, true, true, true]
         );
-        assert!(chunk_key(b'w', (5, b"b"), sortable(2)) < key);
+        assert!(page_key(b'w', (5, b"b"), sortable(2)) < key);
     }
 
     #[test]
-    fn chunks_have_their_entries_in_order() {
+    fn pages_have_their_entries_in_order() {
         let entries = [
             (i64::MIN, "z"),
             (5, ""),
             (5, "a"),
-            (5, "longer than a chunk"),
+            (5, "longer than a page"),
             (i64::MAX - 1, "b"),
         ];
 
@@ -356,8 +356,8 @@ mod tests {
             .rev()
             .for_each(|(time, entry)| unsorted.push(time, entry));
 
-        for chunk in unsorted.take_chunks(16) {
-            let mut cursor = Cursor::new(chunk).unwrap();
+        for page in unsorted.take_pages(16) {
+            let mut cursor = Cursor::new(page).unwrap();
             let mut has_entry = true;
             while has_entry {
                 assert_eq!(Some((cursor.time, cursor.entry())), expected.next());

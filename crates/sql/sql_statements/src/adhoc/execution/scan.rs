@@ -3,8 +3,8 @@
 use super::Execution;
 use crate::adhoc::{
     batch::{Batch, record_bytes},
-    chunk::{CHUNK_BYTES, Chunk, MAX_DECODED_BYTES, Outcome},
     guest::{GuestKind, GuestTable, TableRecords},
+    morsel::{MAX_DECODED_BYTES, MORSEL_BYTES, Morsel, Outcome},
     problem::Problem,
     pushdown::{PositionColumns, StreamBounds},
     read_ahead::{Action, ReadAhead},
@@ -36,7 +36,7 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 const CHECK_BYTES: u64 = 64 << 10;
 /// The progress looks at every partition, so it is reported only after so many bytes.
 const PROGRESS_BYTES: u64 = 1 << 20;
-/// A scan reads one more chunk ahead each time that it has read so much. So a short scan starts no
+/// A scan reads one more morsel ahead each time that it has read so much. So a short scan starts no
 /// thread, and one that a `LIMIT` ends has wasted little.
 const RAMP_UP_BYTES: u64 = 512 << 10;
 /// No scan reads ahead while queries use so much of the memory that they share.
@@ -104,7 +104,7 @@ pub(super) struct RecordScan {
     input: Input,
     decoder: RecordDecoder,
     /// The one that the query is reading.
-    chunk: Chunk,
+    morsel: Morsel,
     read_ahead: ReadAhead,
     read_ahead_memory: Reservation,
     /// The size of the memory that all queries share. Only a long scan looks it up.
@@ -138,7 +138,7 @@ impl RecordScan {
             table,
             input,
             decoder,
-            chunk: Chunk::default(),
+            morsel: Morsel::default(),
             read_ahead: ReadAhead::default(),
             read_ahead_memory: Reservation::default(),
             shared_limit: None,
@@ -183,34 +183,34 @@ impl RecordScan {
         batch.transpose()
     }
 
-    /// Replaces the chunk that the query has finished. Returns `false` at the end.
+    /// Replaces the morsel that the query has finished. Returns `false` at the end.
     #[inline(never)]
-    fn next_chunk(&mut self) -> Result<bool> {
+    fn next_morsel(&mut self) -> Result<bool> {
         self.check_limits()?;
-        while self.reserve_chunk() && self.fetch_ahead()? {}
+        while self.reserve_morsel() && self.fetch_ahead()? {}
 
-        if let Some(chunk) = self.take_pending_chunk()? {
-            self.uncounted_bytes += chunk.read_bytes;
-            self.chunk = chunk;
+        if let Some(morsel) = self.take_pending_morsel()? {
+            self.uncounted_bytes += morsel.read_bytes;
+            self.morsel = morsel;
             return Ok(true);
         }
 
         self.read_ahead_memory = Reservation::default();
         let Some(batch) = self.fetch()? else {
-            self.chunk = Chunk::default();
+            self.morsel = Morsel::default();
             return Ok(false);
         };
-        self.chunk.batches.push_back(batch);
+        self.morsel.batches.push_back(batch);
         Ok(true)
     }
 
-    /// Returns whether to read one more chunk ahead, and reserves its memory if so.
-    fn reserve_chunk(&mut self) -> bool {
+    /// Returns whether to read one more morsel ahead, and reserves its memory if so.
+    fn reserve_morsel(&mut self) -> bool {
         let limits = &self.execution.runner.limits;
-        // Each thread has a chunk to work on, and one that waits for it.
-        let useful_chunks = 2 * (limits.max_scan_workers as u64 + 1);
-        let max_chunks = useful_chunks.min(self.counted_bytes / RAMP_UP_BYTES);
-        if limits.max_scan_workers == 0 || self.read_ahead.chunk_count() as u64 >= max_chunks {
+        // Each thread has a morsel to work on, and one that waits for it.
+        let useful_morsels = 2 * (limits.max_scan_workers as u64 + 1);
+        let max_morsels = useful_morsels.min(self.counted_bytes / RAMP_UP_BYTES);
+        if limits.max_scan_workers == 0 || self.read_ahead.morsel_count() as u64 >= max_morsels {
             return false;
         }
 
@@ -218,20 +218,20 @@ impl RecordScan {
         let shared = &self.execution.row_memory;
         let shared_limit = *self.shared_limit.get_or_insert_with(|| shared.limit());
         let budget = (limits.max_memory_bytes / 4).min(shared_limit / 16);
-        let bytes = self.read_ahead.memory_bytes() + CHUNK_BYTES + MAX_DECODED_BYTES;
+        let bytes = self.read_ahead.memory_bytes() + MORSEL_BYTES + MAX_DECODED_BYTES;
         bytes <= budget
             && shared.used_percent(shared_limit) < MAX_USED_PERCENT
             && self.read_ahead_memory.resize(shared, bytes)
     }
 
-    /// Offers a further chunk to the workers. Returns `false` at the end.
+    /// Offers a further morsel to the workers. Returns `false` at the end.
     fn fetch_ahead(&mut self) -> Result<bool> {
-        let chunk = Chunk::collect(|| self.fetch().inspect_err(|_| self.input = Input::Finished));
-        if chunk.batches.is_empty() {
+        let morsel = Morsel::collect(|| self.fetch().inspect_err(|_| self.input = Input::Finished));
+        if morsel.batches.is_empty() {
             return Ok(false);
         }
 
-        let needs_worker = self.read_ahead.push(chunk);
+        let needs_worker = self.read_ahead.push(morsel);
         if needs_worker {
             self.start_worker()?;
         }
@@ -257,19 +257,19 @@ impl RecordScan {
         Ok(())
     }
 
-    fn take_pending_chunk(&mut self) -> Result<Option<Chunk>> {
+    fn take_pending_morsel(&mut self) -> Result<Option<Morsel>> {
         loop {
             match self.read_ahead.next_action() {
                 None => return Ok(None),
-                Some(Action::Read(chunk)) => return Ok(Some(chunk)),
+                Some(Action::Read(morsel)) => return Ok(Some(morsel)),
                 Some(Action::Help(job)) => {
                     self.execution.check_interrupt()?;
                     job.run(&mut self.decoder);
                 }
                 Some(Action::Wait(decoded)) => {
                     let failed = |_| Failure::internal("a thread that decodes records has failed");
-                    let chunk = async { decoded.await.map(Some).map_err(failed) };
-                    return self.execution.wait(pin!(chunk));
+                    let morsel = async { decoded.await.map(Some).map_err(failed) };
+                    return self.execution.wait(pin!(morsel));
                 }
             }
         }
@@ -412,11 +412,11 @@ fn open_table(table: &GuestTable, request: &ScanRequest, execution: &Execution) 
 impl Scan for RecordScan {
     fn next(&mut self, row: &mut [Value]) -> Result<bool> {
         loop {
-            while let Some(outcome) = self.chunk.outcomes.pop_front() {
+            while let Some(outcome) = self.morsel.outcomes.pop_front() {
                 match outcome {
                     Outcome::Problem(problem) => self.report(*problem)?,
                     Outcome::Row => {
-                        self.chunk.take_row(&self.decoder.request.columns, row);
+                        self.morsel.take_row(&self.decoder.request.columns, row);
                         return Ok(true);
                     }
                 }
@@ -424,8 +424,8 @@ impl Scan for RecordScan {
 
             // What was not decoded ahead goes straight into the query's row.
             let mut record = InputRecord::default();
-            let Some(partition) = self.chunk.next_record(&mut record)? else {
-                if self.next_chunk()? {
+            let Some(partition) = self.morsel.next_record(&mut record)? else {
+                if self.next_morsel()? {
                     continue;
                 }
                 return Ok(false);

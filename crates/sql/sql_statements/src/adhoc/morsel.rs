@@ -9,15 +9,15 @@ use schema::data::Decimal;
 use std::{collections::VecDeque, mem::take, sync::Arc};
 use streams::InputRecord;
 
-/// A chunk takes batches until it has this size.
-pub(super) const CHUNK_BYTES: usize = 256 << 10;
+/// A morsel takes batches until it has this size.
+pub(super) const MORSEL_BYTES: usize = 256 << 10;
 /// Decoding stops once the records or their rows exceed this size. That bounds both its memory and
 /// its time. The query's own thread decodes the remaining records one by one.
 pub(super) const MAX_DECODED_BYTES: usize = 3 << 20;
 
 /// What decoding has found.
 pub(super) enum Outcome {
-    /// [`Chunk::take_row`] has its values.
+    /// [`Morsel::take_row`] has its values.
     Row,
     Problem(Box<Problem>),
 }
@@ -65,7 +65,7 @@ impl Cell {
 }
 
 #[derive(Default)]
-pub(super) struct Chunk {
+pub(super) struct Morsel {
     /// Those of the decoded records, in their order.
     pub outcomes: VecDeque<Outcome>,
     /// The size of the keys and values of the decoded records.
@@ -76,26 +76,26 @@ pub(super) struct Chunk {
     values: VecDeque<Cell>,
 }
 
-impl Chunk {
-    /// Collects the next batches. A failed fetch ends the chunk, and fails only a query that reads
+impl Morsel {
+    /// Collects the next batches. A failed fetch ends the morsel, and fails only a query that reads
     /// so far.
     pub(super) fn collect(mut fetch: impl FnMut() -> Result<Option<Batch>>) -> Self {
-        let mut chunk = Self::default();
+        let mut morsel = Self::default();
         let mut bytes = 0;
-        while bytes < CHUNK_BYTES {
+        while bytes < MORSEL_BYTES {
             match fetch() {
                 Ok(Some(batch)) => {
                     bytes += batch.memory_bytes;
-                    chunk.batches.push_back(batch);
+                    morsel.batches.push_back(batch);
                 }
                 Ok(None) => break,
                 Err(error) => {
-                    chunk.batches.push_back(Batch::of_error(error));
+                    morsel.batches.push_back(Batch::of_error(error));
                     break;
                 }
             }
         }
-        chunk
+        morsel
     }
 
     /// Fills an empty record with the next one that is not decoded. Returns its partition.
@@ -180,15 +180,15 @@ mod tests {
             Value::Date(7),
             Value::text("a text on the heap"),
         ];
-        let mut chunk = Chunk::default();
+        let mut morsel = Morsel::default();
         for value in &values {
-            chunk.push_row(&[0], &mut [value.clone()]);
+            morsel.push_row(&[0], &mut [value.clone()]);
         }
 
         let mut row = [Value::Null];
         let mut kept = Vec::new();
-        while chunk.outcomes.pop_front().is_some() {
-            chunk.take_row(&[0], &mut row);
+        while morsel.outcomes.pop_front().is_some() {
+            morsel.take_row(&[0], &mut row);
             kept.push(row[0].clone());
         }
         assert_eq!(format!("{kept:?}"), format!("{values:?}"));
@@ -199,9 +199,9 @@ mod tests {
         let batch = |partition| Ok(Batch::of_records(partition, vec![InputRecord::default()]));
         let failure = Err(Error::new(codes::SYSTEM_ERROR, "the records are gone"));
         let mut fetches = [batch(7), failure, batch(8)].into_iter();
-        let mut chunk = Chunk::collect(|| fetches.next().transpose());
+        let mut morsel = Morsel::collect(|| fetches.next().transpose());
 
-        let mut next = || chunk.next_record(&mut InputRecord::default());
+        let mut next = || morsel.next_record(&mut InputRecord::default());
         assert_eq!(next().unwrap(), Some(7));
         assert_eq!(next().unwrap_err().message(), "the records are gone");
         assert!(next().is_err(), "no record may follow a gap");
