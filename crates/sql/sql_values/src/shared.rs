@@ -9,5 +9,6 @@ pub mod like;
 pub mod nearest;
 pub mod random;
 pub mod rejection;
+pub mod service;
 pub mod similar;
 pub mod strings;

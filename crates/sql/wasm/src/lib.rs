@@ -24,9 +24,11 @@ mod metrics;
 mod module;
 mod values;
 
+use sql_values::shared::service::MODULES_TOPIC;
+
 pub use cache::{add_local, open, resolve};
 pub use calls::with_new_instances;
-pub use library::{Library, TOPIC, Version};
+pub use library::{Library, Version};
 pub use limits::{FUEL, INSTANCE_MEMORY, Limit, MEMORY};
 pub use metrics::metrics;
 pub use module::MAX_MODULE_BYTES;
@@ -42,7 +44,7 @@ pub enum Error {
     #[error("there is no module `{0}`; add it with `mainstem module add`")]
     NotFound(String),
     /// The cluster has failed or refused.
-    #[error("cannot use the topic {TOPIC}: {0}")]
+    #[error("cannot use the topic {MODULES_TOPIC}: {0}")]
     Unavailable(String),
 }
 

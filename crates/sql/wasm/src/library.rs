@@ -15,11 +15,9 @@ use client::{
 };
 use ksql_plan::eval::Scratch;
 use serde::{Deserialize, Serialize};
+use sql_values::shared::service::MODULES_TOPIC;
 use std::{fmt, pin::Pin, time::Duration};
 use tokio::runtime::{Builder, Handle, RuntimeFlavor};
-
-/// The topic with the modules of a cluster.
-pub const TOPIC: &str = "_mainstem-modules";
 
 const PIECE_BYTES: usize = 512 << 10;
 const MAX_NAME_BYTES: usize = 100;
@@ -170,7 +168,8 @@ impl Library {
     fn scan(&self, prefix: &str, visit: Visitor<'_>) -> Result<(), Error> {
         run(Box::pin(async move {
             let cluster = Cluster::connect(self.cluster.clone()).await?;
-            let mut replay = match Replay::open(&cluster, [TOPIC], Default::default()).await {
+            let mut replay = match Replay::open(&cluster, [MODULES_TOPIC], Default::default()).await
+            {
                 Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
                     return Ok(());
                 }
@@ -194,7 +193,7 @@ impl Library {
             for (key, value) in records {
                 let key = Some(key.as_bytes());
                 let record = Record {
-                    topic: TOPIC,
+                    topic: MODULES_TOPIC,
                     partition: Some(0),
                     timestamp: None,
                     key,
@@ -223,7 +222,7 @@ pub(crate) fn check_new(name: &str, bytes: &[u8]) -> Result<Module, Error> {
 
 async fn create_topic(cluster: &Cluster) -> Result<(), client::Error> {
     let admin = Admin::new(cluster);
-    if admin.describe_topic(TOPIC).await.is_ok() {
+    if admin.describe_topic(MODULES_TOPIC).await.is_ok() {
         return Ok(());
     }
 
@@ -233,9 +232,9 @@ async fn create_topic(cluster: &Cluster) -> Result<(), client::Error> {
         ("segment.bytes", "67108864"),
     ];
     let topic = NewTopic {
-        name: TOPIC.to_owned(),
+        name: MODULES_TOPIC.to_owned(),
         partitions: Some(1),
-        replication_factor: admin.safe_replication_factor(TOPIC).await,
+        replication_factor: admin.safe_replication_factor(MODULES_TOPIC).await,
         assignment: Vec::new(),
         configs: configs
             .into_iter()

@@ -41,11 +41,3 @@ pub fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), Error> {
         _ => Ok(()),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn no_statement_writes_the_modules() {
-        assert!(super::check_topic(wasm::TOPIC).is_err());
-    }
-}

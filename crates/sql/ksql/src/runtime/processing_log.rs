@@ -10,6 +10,7 @@ use ksql_topology::topology::Target;
 use serde_json::{Value, json};
 use sql_catalog::engine::{Insertion, NewTopic, find_setting};
 use sql_runtime::cluster::interface::{Cluster, ClusterError};
+use sql_values::shared::service::has_cluster_users;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -104,8 +105,7 @@ impl ProcessingLog {
         };
 
         let includes_rows = is_on("ksql.logging.processing.rows.include");
-        let has_users = setting("mainstem.http.authentication")
-            .is_some_and(|it| !it.eq_ignore_ascii_case("none"));
+        let has_users = has_cluster_users(settings);
         let (queue, entries) = mpsc::unbounded_channel();
         let log = Self {
             topic,

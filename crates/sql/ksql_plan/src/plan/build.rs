@@ -30,12 +30,6 @@ impl Settings {
             .filter(|value| !value.is_empty())
     }
 
-    /// Whether callers log in as users of the cluster, and so can be members of teams.
-    pub fn has_cluster_users(&self) -> bool {
-        self.get("mainstem.http.authentication")
-            .is_some_and(|value| !value.eq_ignore_ascii_case("none"))
-    }
-
     pub(super) fn is_off(&self, name: &str) -> bool {
         self.get(name)
             .is_some_and(|value| value.eq_ignore_ascii_case("false"))

@@ -3,6 +3,7 @@
 //! A command has both among the settings of its server, which no client can write. They reach a query with its other settings.
 use super::{Catalog, Command, DEAD_LETTER_TOPIC, find_setting};
 use serde_json::Value;
+use sql_values::shared::service::has_cluster_users;
 use std::collections::BTreeMap;
 use web::Owner;
 
@@ -76,10 +77,7 @@ impl Command {
 impl Catalog {
     /// Whether new work belongs to the group of its creator.
     pub fn gives_work_to_teams(&self) -> bool {
-        self.settings
-            .get("mainstem.http.authentication")
-            .map(|it| it.trim())
-            .is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("none"))
+        has_cluster_users(&self.settings)
     }
 }
 

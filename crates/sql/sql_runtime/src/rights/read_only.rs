@@ -3,13 +3,11 @@
 //! A row in the command topic would be a command that nobody has validated, and a row in a
 //! changelog would be wrong state.
 use sql_catalog::engine::Engine;
-use sql_values::shared::rejection::Rejection;
+use sql_values::shared::{rejection::Rejection, service::MODULES_TOPIC};
 
 /// Begins the names of the command topics, changelogs and repartition topics of every service.
 pub(crate) const INTERNAL_PREFIX: &str = "_confluent-ksql-";
 
-/// Has the modules in WebAssembly.
-const MODULES_TOPIC: &str = "_mainstem-modules";
 const BROKER_TOPICS: [&str; 3] = [
     "__consumer_offsets",
     "__share_group_state",
@@ -58,5 +56,10 @@ mod tests {
     #[test]
     fn no_statement_writes_the_audit_trail() {
         assert!(check_topic(telemetry::audit::TOPIC).is_err() && check_topic("audit").is_ok());
+    }
+
+    #[test]
+    fn no_statement_writes_the_modules() {
+        assert!(check_topic(MODULES_TOPIC).is_err());
     }
 }

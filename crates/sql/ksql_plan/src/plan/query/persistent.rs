@@ -12,6 +12,7 @@ use crate::{
         SqlType, quoted,
     },
 };
+use sql_values::shared::service::has_cluster_users;
 
 pub(in crate::plan) fn create_as(
     planner: &Planner<'_>,
@@ -367,7 +368,7 @@ fn default_topic(planner: &Planner<'_>, name: &str) -> String {
         return format!("{prefix}{name}");
     }
 
-    let has_teams = settings.has_cluster_users();
+    let has_teams = has_cluster_users(&settings.0);
     let has_plain_topic = planner
         .catalogue
         .source(name)
