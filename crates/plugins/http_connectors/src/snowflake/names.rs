@@ -22,22 +22,29 @@ pub(super) enum Naming {
     Folded,
 }
 
+/// The rest of a sentence about the setting that maps topics to tables.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MappingError {
+    #[error("has `{0}`, which is not TOPIC:TABLE")]
+    NoPair(String),
+    #[error("has the topic `{0}`, which is no regular expression")]
+    NoPattern(String),
+}
+
 impl Tables {
-    /// Parses `snowflake.topic2table.map`. The error is the rest of a sentence about that setting.
-    pub(super) fn parse(mapping: &str, naming: Naming) -> Result<Self, String> {
+    /// Parses `snowflake.topic2table.map`.
+    pub(super) fn parse(mapping: &str, naming: Naming) -> Result<Self, MappingError> {
         let pair = |pair: &str| {
             let [topic, table] = split(pair, ':')[..] else {
-                return Err(format!("has `{pair}`, which is not TOPIC:TABLE"));
+                return Err(MappingError::NoPair(pair.to_owned()));
             };
             let topic = topic.trim_matches('"');
             match Regex::new(&format!("^(?:{topic})$")) {
                 Ok(pattern) if !topic.is_empty() && !table.is_empty() => {
                     Ok((topic.to_owned(), pattern, identifier(table)))
                 }
-                Ok(_) => Err(format!("has `{pair}`, which is not TOPIC:TABLE")),
-                Err(_) => Err(format!(
-                    "has the topic `{topic}`, which is no regular expression"
-                )),
+                Ok(_) => Err(MappingError::NoPair(pair.to_owned())),
+                Err(_) => Err(MappingError::NoPattern(topic.to_owned())),
             }
         };
 
@@ -177,7 +184,10 @@ mod tests {
     #[test]
     fn a_wrong_pair_is_named() {
         for pair in ["orders", "orders:", "a:b:c", "(:x"] {
-            let error = Tables::parse(pair, Naming::Verbatim).err().unwrap();
+            let error = Tables::parse(pair, Naming::Verbatim)
+                .err()
+                .unwrap()
+                .to_string();
             assert!(error.contains(pair.trim_end_matches(":x")), "{error}");
         }
     }

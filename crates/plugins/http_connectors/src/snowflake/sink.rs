@@ -104,7 +104,7 @@ impl Task {
             settings: config.settings().clone(),
             api: Api::new(config)?,
             tables: Tables::parse(config.string(MAPPING), naming(config))
-                .map_err(|reason| refusal(MAPPING, reason))?,
+                .map_err(|error| refusal(MAPPING, error.to_string()))?,
             format: RowFormat::new(config),
             linger: config.millis("linger.ms").unwrap_or_default(),
             channels: BTreeMap::new(),

@@ -19,7 +19,7 @@ use ksql_plan::postgres::KsqlValue;
 use postgres_wire::codes;
 use query::{Constraint, Error, Result, ScanRequest, SqlState, Value};
 use schema::registry::Registry;
-use sql_catalog::catalog::definition::ViewSource;
+use sql_catalog::catalog::{definition::ViewSource, errors::explain};
 use sql_runtime::{
     request::{failure::Failure, reply::Warnings},
     rights::credentials::PeerCredentials,
@@ -145,7 +145,10 @@ struct Records(reader::TableRead);
 
 impl TableRecords for Records {
     fn next_batch(&mut self) -> Pending<'_, Option<Vec<InputRecord>>> {
-        Box::pin(async { self.0.next().await.map_err(Failure::internal) })
+        Box::pin(async {
+            let batch = self.0.next().await;
+            batch.map_err(|error| Failure::internal(explain(&error)))
+        })
     }
 }
 

@@ -6,10 +6,11 @@ use crate::{
     runner::Runner,
     runtime::results::{Results, Stop, memory_of_row},
     state::Scope,
-    tables::reader::TableRead,
+    tables::{errors::ReadError, reader::TableRead},
 };
 use ksql_topology::topology::{Host, Projection, ResultRow};
 use parking_lot::Mutex;
+use sql_catalog::catalog::errors::explain;
 use sql_runtime::{
     cluster::interface::{Read, Reader, TopicRecord},
     runtime::{
@@ -136,7 +137,8 @@ impl Run {
                 }
             }
             Records::Table(at, mut read) => {
-                while let Some(records) = read.next().await.map_err(Stop::Failed)? {
+                let failed = |error: ReadError| Stop::Failed(explain(&error));
+                while let Some(records) = read.next().await.map_err(failed)? {
                     for record in records {
                         self.take(&at, record).await?;
                     }

@@ -14,6 +14,7 @@
 mod follower;
 mod layout;
 
+use super::errors::ReadError;
 use crate::{
     runtime::{observer::Observer, services::Services},
     state::{KeyFilter, KeySpan},
@@ -384,9 +385,8 @@ impl ViewRead {
     }
 
     /// Looks at up to `limit` more rows. Returns `None` at the end.
-    pub(crate) fn next(&mut self, limit: usize) -> Result<Option<Vec<InputRecord>>, String> {
+    pub(crate) fn next(&mut self, limit: usize) -> Result<Option<Vec<InputRecord>>, ReadError> {
         let mut rows = Vec::new();
-        let failed = |error: streams::BoxError| explain(&*error);
         let had_more = !self.ranges.is_empty();
         while rows.len() < limit
             && let Some((from, to)) = self.ranges.pop_front()
@@ -396,12 +396,12 @@ impl ViewRead {
                     .frozen
                     .as_ref()
                     .map_or_else(|| self.view.state.backend().get(&from), |it| it.get(&from));
-                rows.extend(found.map_err(failed)?);
+                rows.extend(found.map_err(ReadError::State)?);
                 continue;
             };
 
             for entry in frozen.scan(from, to.clone(), Order::Ascending) {
-                let (key, row) = entry.map_err(failed)?;
+                let (key, row) = entry.map_err(ReadError::State)?;
                 if rows.len() == limit {
                     self.ranges.push_front((key, Some(to)));
                     break;
@@ -412,8 +412,7 @@ impl ViewRead {
 
         let mut records = Vec::with_capacity(rows.len());
         for row in rows {
-            let (partition, record) =
-                layout::read_row(row).ok_or("a row in the state of the server is damaged")?;
+            let (partition, record) = layout::read_row(row).ok_or(ReadError::DamagedRow)?;
             let is_row = record.value.is_some() && self.view.has(partition, record.offset);
             records.extend(is_row.then_some(record));
         }

@@ -4,7 +4,10 @@
 //! Each partition of a store is read on the server that runs its task. If that one is away, a
 //! standby responds that is near enough. If none does, although the query runs, a view of the
 //! table's topic stands in.
-use super::cache::{Purpose, ViewRead, Views};
+use super::{
+    cache::{Purpose, ViewRead, Views},
+    errors::ReadError,
+};
 use crate::{
     persistent::{
         applications::{Phase, Queries},
@@ -51,7 +54,7 @@ pub enum TableRead {
 
 impl TableRead {
     /// Returns the next rows, which may be none, or `None` at the end.
-    pub async fn next(&mut self) -> Result<Option<Vec<InputRecord>>, String> {
+    pub async fn next(&mut self) -> Result<Option<Vec<InputRecord>>, ReadError> {
         match self {
             Self::Store(read) => read.next().await,
             Self::View(read) => read.next(BATCH),
@@ -220,11 +223,11 @@ impl StoreRead {
         read.fill().await.map(|()| read)
     }
 
-    async fn next(&mut self) -> Result<Option<Vec<InputRecord>>, String> {
+    async fn next(&mut self) -> Result<Option<Vec<InputRecord>>, ReadError> {
         let began = Instant::now();
         while let Err(error) = self.fill().await {
             if !error.is_retriable() || began.elapsed() >= self.timeout {
-                return Err(explain(&error));
+                return Err(error.into());
             }
             sleep(BACKOFF).await;
         }
@@ -245,7 +248,7 @@ impl StoreRead {
             .iter()
             .filter_map(record)
             .collect::<Result<_, _>>()
-            .map_err(|error| explain(&*error))?;
+            .map_err(ReadError::State)?;
         Ok((!entries.is_empty()).then_some(records))
     }
 

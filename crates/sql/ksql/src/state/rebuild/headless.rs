@@ -25,7 +25,9 @@ pub fn rewind_to_rebuild(
     new: &Command,
     request: Request,
 ) -> Result<()> {
-    let (old_query, new_id) = (query_of(old)?, &query_of(new)?.query_id);
+    let old_query = query_of(old)?;
+    let new_id = &query_of(new)?.query_id;
+
     let (catalog, state) = engine.parts_mut::<KsqlState>();
     state.end(new_id);
 
