@@ -352,6 +352,8 @@ fn explain(error: &rusqlite::Error, place: &str) -> Error {
         Some(ErrorCode::ConstraintViolation | ErrorCode::TypeMismatch | ErrorCode::TooBig) => {
             ErrorClass::Data
         }
+        // SQLite has no code for this.
+        _ if error.to_string().starts_with("no such table") => ErrorClass::NoTable,
         _ => ErrorClass::Statement,
     };
     Error {

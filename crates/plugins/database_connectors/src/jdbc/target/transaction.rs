@@ -311,7 +311,7 @@ impl Transaction {
             self.pool.update(&name, |it| it.needs_room = true);
             return Setback::Outdated(vec![name]);
         }
-        // SQLite has no code for a missing table.
+        // SQLite reports a missing column or key like any other wrong statement.
         let is_gone = error.class == ErrorClass::NoTable
             || (self.pool.dialect() == Dialect::Sqlite && error.class == ErrorClass::Statement);
         if is_gone && matches!(wanted, Wanted::Table) {
