@@ -5,42 +5,37 @@
 //! `errors.tolerance=all`. Without it the task fails, so nothing after the first rejected record is
 //! written: it would come again at each restart.
 
+mod connector;
+mod planning;
+mod tables;
+
 use super::{
-    change_event::ChangeEvent,
-    evolution::Evolution,
-    group::{Group, append},
+    group::Group,
     lost_rows::{self, Occasion, Verdict},
-    plan::{Coordinates, InsertMode, KeyMode, Reason, Row, Tables},
+    plan::{InsertMode, KeyMode, Tables},
     settings::{Sink, Vendor},
-    source::{explain, finding},
+    source::explain,
     statements::statements,
-    stored_row::{Comparison, StoredRow},
-    target::Target,
-    write::{NewColumn, Shape, add_column, create_table},
+    stored_row::StoredRow,
 };
 use crate::database::{
-    address::Dialect,
-    cell::Cell,
-    column::Kind,
     driver::{self, Database, Error as DatabaseError, ErrorClass},
-    names::{Quoting, TableName},
-    table::Table,
+    names::TableName,
 };
-use base::CollectOrdered;
 use client::TopicPartition;
 use connect_api::{
     Error,
-    config_def::{Config, Settings, tolerates_errors},
-    connector::{Connector, Finding, SinkReply, SinkTask, Step},
+    config_def::{Config, tolerates_errors},
+    connector::{SinkReply, SinkTask, Step},
     loss::{AcceptedLosses, CommittedPosition},
     payload::Parts,
     progress::Progress,
     record::SinkRecord,
-    table_sink::{TARGETS, TableTarget},
 };
+pub(super) use connector::SinkConnector;
+use planning::Plan;
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
-    sync::Arc,
+    collections::{BTreeSet, HashMap},
     time::Instant,
 };
 use tokio::time::sleep;
@@ -49,118 +44,7 @@ type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// How often a batch is planned again at once because a table was changed.
 const MAX_TABLE_CHANGES: u32 = 3;
-const MAX_COMPARISONS: u32 = 20;
 const MAX_WARNINGS: usize = 20;
-
-/// All tasks of a sink are equal: they share the partitions of the topics.
-pub(crate) struct SinkConnector {
-    settings: Sink,
-    written: Settings,
-}
-
-impl SinkConnector {
-    pub(crate) fn new(config: &Config, vendor: Vendor) -> Result<Self> {
-        Ok(Self {
-            settings: vendor.sink(config)?,
-            written: config.settings().clone(),
-        })
-    }
-
-    fn target(&self) -> Target {
-        Target::new(&self.settings.access.address, &self.written)
-    }
-
-    /// Connects, and looks for the tables that the topics need.
-    async fn examine(&self) -> Result<Vec<Finding>, DatabaseError> {
-        if let Some(targets) = self.written.get(TARGETS) {
-            let names: Vec<String> = serde_json::from_str(targets).unwrap_or_default();
-            return self.target().examine(&self.written, &names).await;
-        }
-
-        let mut database =
-            driver::connect(&self.settings.access.address, self.settings.auto_create).await?;
-        let mut findings = Vec::new();
-
-        // Transformations can change the topic, and so the table.
-        let topics = self
-            .written
-            .get("topics")
-            .filter(|_| !self.written.contains_key("transforms"));
-        for topic in topics
-            .into_iter()
-            .flat_map(|topics| topics.split(','))
-            .map(str::trim)
-        {
-            let Ok(table) = self.settings.rules.table(topic) else {
-                continue;
-            };
-            match database.describe(&table).await? {
-                // Columns that are missing come with the first record.
-                Some(_) if self.settings.auto_evolve => {}
-                Some(found) => findings.extend(self.settings.rules.mismatches(&table, &found)),
-                None if self.settings.auto_create => {}
-                None => findings.push(Finding::new("auto.create", no_table(&table))),
-            }
-        }
-        Ok(findings)
-    }
-}
-
-fn no_table(table: &TableName) -> String {
-    format!(
-        "there is no table `{table}`; create it, or set auto.create=true{}",
-        advice_on_dots(table)
-    )
-}
-
-/// Topics often have dots in their names, which divide names of tables.
-fn advice_on_dots(table: &TableName) -> &'static str {
-    if table.catalog.is_none() && table.schema.is_none() {
-        return "";
-    }
-    "; if the dots belong to its name, put `${topic}` into quotes in table.name.format"
-}
-
-impl Connector for SinkConnector {
-    fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
-        Box::pin(async move { Ok(vec![self.written.clone(); max_tasks]) })
-    }
-
-    fn check(&mut self) -> Step<'_, Vec<Finding>> {
-        Box::pin(async {
-            self.examine()
-                .await
-                .unwrap_or_else(|error| vec![finding(&error)])
-        })
-    }
-
-    fn table_target(&mut self) -> Option<Box<dyn TableTarget>> {
-        Some(Box::new(self.target()))
-    }
-
-    fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
-        let rules = &self.settings.rules;
-        let place = Coordinates::new(record, self.settings.rules.key_mode);
-        let Ok(table) = rules.table(&record.record.topic) else {
-            return Vec::new();
-        };
-
-        let event = rules.event(record, None);
-        // Without the table, it is not known whether an event is stored whole.
-        let fits =
-            rules.skips(record, event).is_some() || rules.row(&table, record, None, &place).is_ok();
-        let (Err(reason), false) = (rules.row(&table, record, event, &place), fits) else {
-            return Vec::new();
-        };
-
-        let key = if rules.key_mode == KeyMode::None {
-            "topics"
-        } else {
-            "pk.fields"
-        };
-        vec![Finding::new(key, reason.to_string())]
-    }
-}
 
 pub(crate) struct Task {
     settings: Sink,
@@ -196,16 +80,6 @@ pub(crate) struct Task {
     /// rows of their offsets.
     comparisons: HashMap<TopicPartition, u32>,
     progress: Progress,
-}
-
-/// What some records do.
-struct Plan<'a> {
-    groups: Vec<Group>,
-    tables: BTreeSet<TableName>,
-    /// The records that do not fit, each with the reason.
-    refused: Vec<(&'a SinkRecord, String)>,
-    /// How many records the settings leave out.
-    skipped: u64,
 }
 
 /// Why records were not written.
@@ -313,62 +187,6 @@ impl Task {
             "rows that were written to `{table}` are gone; if it was restored or dropped, reset \
              the offsets to write them again"
         ));
-    }
-
-    /// Makes sure that a row with the offset of a record is that record, and not one of another
-    /// topic with the same name.
-    async fn compare_offset(
-        &mut self,
-        database: &mut dyn Database,
-        record: &SinkRecord,
-        shape: &Shape,
-        parameters: &[Cell],
-    ) -> Result<(), Failure> {
-        let left = self
-            .comparisons
-            .get(&record.at)
-            .copied()
-            .unwrap_or(MAX_COMPARISONS);
-        let table = self
-            .tables
-            .get(&shape.table)
-            .filter(|table| left > 0 && table.is_unique(&shape.keys));
-        let Some(table) = table else { return Ok(()) };
-        let Some(row) = StoredRow::new(self.settings.access.quoting, shape, parameters) else {
-            return Ok(());
-        };
-
-        let has_text: Vec<_> = shape
-            .others
-            .iter()
-            .map(|name| table.column(name).is_some_and(|it| it.kind == Kind::String))
-            .collect();
-        let comparison = row.compare(database, &has_text).await?;
-
-        if comparison == Comparison::Different {
-            let problem = format!(
-                "`{}` has other values for the offset {} of {}, as from a topic that was created \
-                 again or from another cluster",
-                shape.table, record.offset, record.at
-            );
-            if self.settings.rules.insert_mode == InsertMode::Insert {
-                return Err(Failure::Settings(format!(
-                    "{problem}; write to another table, or replace such rows with \
-                     insert.mode=upsert"
-                )));
-            }
-            self.warn(format!("{problem}; such rows are replaced"));
-        }
-
-        self.comparisons.insert(
-            record.at.clone(),
-            if comparison == Comparison::Equal {
-                left - 1
-            } else {
-                0
-            },
-        );
-        Ok(())
     }
 
     async fn write(&mut self, records: &[SinkRecord]) -> Result<SinkReply, Failure> {
@@ -560,325 +378,6 @@ impl Task {
             at.topic, at.partition
         ));
         self.refused.insert((at.clone(), *offset), error);
-    }
-
-    /// Decides what the records do, and makes tables and columns that they need.
-    async fn plan<'a>(
-        &mut self,
-        database: &mut dyn Database,
-        batch: &[&'a SinkRecord],
-    ) -> Result<Plan<'a>, Failure> {
-        let mut refused = Vec::new();
-        let mut skipped = 0;
-        let mut groups = Vec::<Group>::new();
-        let rules = Arc::clone(&self.settings.rules);
-        let mut names = BTreeMap::new();
-        let names_by_source = rules.names_by_source();
-        for record in batch {
-            // A tombstone has no source, and only repeats the delete event before it.
-            if names_by_source && record.record.value.value.is_null() {
-                continue;
-            }
-
-            let topic = &*record.record.topic;
-            let format = rules
-                .format_for(record)
-                .map_err(|reason| Failure::Settings(reason.to_string()))?;
-            let table = &*match names.entry((topic, format.clone())) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => new.insert(
-                    rules
-                        .table_by(&format, topic)
-                        .map_err(|reason| Failure::Settings(reason.to_string()))?,
-                ),
-            };
-
-            let coordinates = Coordinates::new(record, rules.key_mode);
-            let value = record.record.value.view();
-            let is_event = ChangeEvent::of(value).is_some();
-            if (value.value.is_null() || is_event) && !self.tables.contains_key(table) {
-                self.tables.extend(
-                    database
-                        .describe(table)
-                        .await?
-                        .map(|found| (table.clone(), found)),
-                );
-            }
-
-            let event = if is_event {
-                rules.event(record, self.tables.get(table))
-            } else {
-                None
-            };
-            if let Some(setting) = rules.skips(record, event) {
-                skipped += 1;
-                if self.skipping.insert(setting) {
-                    tracing::warn!(
-                        "records of `{topic}` that remove rows are skipped, because {setting} is \
-                         false"
-                    );
-                }
-                continue;
-            }
-
-            let fitted = match rules.row(table, record, event, &coordinates) {
-                // A table that the sink has yet to create has no rows. The key of a delete does not
-                // say which columns it needs.
-                Ok(row)
-                    if row.is_delete()
-                        && self.settings.auto_create
-                        && !self.tables.contains_key(table) =>
-                {
-                    continue;
-                }
-                Ok(row) => {
-                    self.fit_exactly(
-                        database,
-                        record,
-                        &row,
-                        groups.last().map(|group| &group.shape),
-                    )
-                    .await?
-                }
-                Err(reason) => Err(reason),
-            };
-
-            match fitted {
-                Ok((shape, parameters)) => {
-                    if rules.key_mode == KeyMode::Kafka
-                        && let Some(shape) =
-                            shape.as_ref().or(groups.last().map(|group| &group.shape))
-                    {
-                        self.compare_offset(database, record, shape, &parameters)
-                            .await?;
-                    }
-                    append(&mut groups, shape, parameters);
-                }
-                Err(reason) => refused.push((*record, reason.to_string())),
-            }
-
-            if self.has_changed || !self.is_tolerant && !refused.is_empty() {
-                break;
-            }
-        }
-
-        Ok(Plan {
-            groups,
-            tables: names.into_values().collect_set(),
-            refused,
-            skipped,
-        })
-    }
-
-    /// Like [`Task::fit`], but first lets the table evolve if it would refuse or round the row.
-    async fn fit_exactly(
-        &mut self,
-        database: &mut dyn Database,
-        record: &SinkRecord,
-        row: &Row<'_>,
-        last: Option<&Shape>,
-    ) -> Result<Result<(Option<Shape>, Vec<Cell>), Reason>, Failure> {
-        let fitted = self.fit(database, row, last).await;
-        let (shape, parameters) = match &fitted {
-            Ok(Ok((shape, parameters))) => (shape.as_ref().or(last), parameters),
-            Err(Failure::Database(_)) => return fitted,
-            _ if Box::pin(self.evolve(database, record)).await? => {
-                self.has_changed = true;
-                return self.fit(database, row, None).await;
-            }
-            _ => return fitted,
-        };
-
-        let table = self
-            .tables
-            .get(row.table)
-            .filter(|_| self.settings.rules.dialect != Dialect::Sqlite);
-        let Some(column) = shape
-            .zip(table)
-            .and_then(|(shape, table)| shape.rounded_column(table, parameters))
-        else {
-            return fitted;
-        };
-        let warning = format!(
-            "the column `{column}` of `{}` has fewer places than its values, which are \
-             rounded; widen it, or let CREATE SINK keep the table",
-            row.table
-        );
-        if !self.progress.warnings.contains(&warning)
-            && Box::pin(self.evolve(database, record)).await?
-        {
-            self.has_changed = true;
-        } else {
-            self.warn(warning);
-        }
-        fitted
-    }
-
-    /// Returns whether the table of a change event was altered for it.
-    async fn evolve(
-        &mut self,
-        database: &mut dyn Database,
-        record: &SinkRecord,
-    ) -> Result<bool, Failure> {
-        let rules = Arc::clone(&self.settings.rules);
-        let name = rules
-            .format_for(record)
-            .and_then(|format| rules.table_by(&format, &record.record.topic));
-        let Some((name, table)) = name
-            .ok()
-            .filter(|_| self.settings.auto_evolve)
-            .and_then(|it| self.tables.get_key_value(&it))
-        else {
-            return Ok(false);
-        };
-        let coordinates = Coordinates::new(record, rules.key_mode);
-        let row = rules.row(name, record, rules.event(record, Some(table)), &coordinates);
-        let Some(fields) = row
-            .ok()
-            .filter(Row::is_captured_upsert)
-            .and_then(|it| it.columns())
-        else {
-            return Ok(false);
-        };
-
-        let evolution = Evolution {
-            quoting: Quoting {
-                dialect: rules.dialect,
-                always: true,
-            },
-            name,
-            table,
-            fields: &fields,
-            follows_key: self.settings.auto_create
-                && rules.key_mode == KeyMode::RecordKey
-                && rules.key_fields.is_empty(),
-        };
-        let Some(sql) = evolution.statement(database).await? else {
-            return Ok(false);
-        };
-
-        tracing::info!("{sql}");
-        let name = name.clone();
-        match database.define(&sql).await {
-            Ok(()) => {}
-            Err(error) if error.is_retriable() => return Err(error.into()),
-            Err(error) => self.warn(format!(
-                "`{name}` cannot follow a migration, as it would with \
-                 CREATE SOURCE and CREATE SINK: {error}"
-            )),
-        }
-
-        let before = self.tables.remove(&name);
-        let after = database.describe(&name).await?;
-        let has_changed = before != after;
-        self.tables.extend(after.map(|table| (name, table)));
-        Ok(has_changed)
-    }
-
-    /// Fits a row to its table. The inner error is about this record alone.
-    async fn fit(
-        &mut self,
-        database: &mut dyn Database,
-        row: &Row<'_>,
-        last: Option<&Shape>,
-    ) -> Result<Result<(Option<Shape>, Vec<Cell>), Reason>, Failure> {
-        let zone = &self.settings.rules.zone;
-        let fitted = row.fit(self.tables.get(row.table), zone, last);
-        if !matches!(
-            fitted,
-            Err(Reason::NoTable(_) | Reason::NoColumns { .. } | Reason::Table(_))
-        ) {
-            return Ok(fitted);
-        }
-
-        // What is known of the table may be old.
-        let mut table = database.describe(row.table).await?;
-        self.has_changed |= self
-            .tables
-            .get(row.table)
-            .is_some_and(|known| Some(known) != table.as_ref());
-
-        let fitted = row.fit(table.as_ref(), zone, last);
-        if matches!(fitted, Err(Reason::NoTable(_) | Reason::NoColumns { .. })) {
-            table = self.define(database, row, table).await?;
-        }
-
-        self.tables.remove(row.table);
-        self.tables
-            .extend(table.map(|table| (row.table.clone(), table)));
-        match row.fit(self.tables.get(row.table), zone, last) {
-            Err(Reason::NoTable(table)) => Err(Failure::Settings(no_table(&table))),
-            Err(reason @ Reason::NoColumns { .. }) => {
-                let advice =
-                    "add them, or set auto.evolve=true, or choose fields with fields.whitelist";
-                Ok(Err(Reason::Record(format!("{reason}; {advice}"))))
-            }
-            Err(reason @ Reason::Table(_)) => Err(Failure::Settings(reason.to_string())),
-            fitted => Ok(fitted),
-        }
-    }
-
-    /// Creates the table of a row, or adds the columns that it lacks, if the settings allow that.
-    async fn define(
-        &self,
-        database: &mut dyn Database,
-        row: &Row<'_>,
-        table: Option<Table>,
-    ) -> Result<Option<Table>, Failure> {
-        let allowed = if table.is_none() {
-            self.settings.auto_create
-        } else {
-            self.settings.auto_evolve
-        };
-        if !allowed {
-            return Ok(table);
-        }
-
-        let Some(columns) = row.columns() else {
-            return Err(Failure::Settings(format!(
-                "table `{}` cannot be {}, as the records have no schema that tells the types; do \
-                 it by hand, or use a converter with schemas",
-                row.table,
-                if table.is_none() {
-                    "created"
-                } else {
-                    "extended"
-                },
-            )));
-        };
-
-        let quoting = self.settings.access.quoting;
-        let refused = |error: super::write::NoType| Failure::Settings(error.to_string());
-        let statements = match &table {
-            None => vec![create_table(quoting, row.table, &columns).map_err(refused)?],
-            Some(table) => {
-                let missing = |column: &&NewColumn<'_>| table.column(column.name).is_none();
-                let add = |column| add_column(quoting, row.table, column).map_err(refused);
-                columns
-                    .iter()
-                    .filter(missing)
-                    .map(add)
-                    .collect::<Result<_, _>>()?
-            }
-        };
-
-        let mut failure = None;
-        for sql in statements {
-            tracing::info!("{sql}");
-            failure = database.define(&sql).await.err().or(failure);
-        }
-
-        // Another task may have done it at the same time.
-        let changed = database.describe(row.table).await?;
-        match failure {
-            Some(mut error) if changed == table => {
-                if table.is_none() {
-                    error.message.push_str(advice_on_dots(row.table));
-                }
-                Err(error.into())
-            }
-            _ => Ok(changed),
-        }
     }
 }
 
