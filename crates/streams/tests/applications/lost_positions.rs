@@ -1,7 +1,11 @@
 //! Committed offsets that no longer belong to the results.
 use crate::{LIMIT, Place, last, outdated_state, wait_for};
 use client::{Admin, TopicPartition, admin::CommittedOffset};
-use mainstem_streams::{Application, prelude::*, serde::Str};
+use mainstem_streams::{
+    Application, BoxError, Clock, Processor, ProcessorContext, Setup, Store, StreamRecord, Timer,
+    prelude::*, serde::Str,
+};
+use std::time::Duration;
 
 const LENIENT: &[(&str, &str)] = &[("mainstem.fail.on.lost.input", "false")];
 
@@ -218,4 +222,61 @@ async fn an_input_that_was_created_again_is_a_loss_before_a_repartitioning_too()
     let outcome = application.run_until(tokio::time::sleep(LIMIT)).await;
     let error = outcome.unwrap_err().to_string();
     assert!(error.contains("the state that it feeds"), "{error}");
+}
+
+/// Stores and sends a tick by the clock, and passes records on.
+struct Ticks(Store<String, String>);
+
+impl Processor<String, String> for Ticks {
+    type Key = String;
+    type Value = String;
+
+    fn init(&mut self, setup: &mut Setup<'_, '_>) {
+        setup.schedule(Clock::WallTime, Duration::from_millis(50));
+    }
+
+    fn process(
+        &mut self,
+        context: &mut ProcessorContext<'_, '_, String, String>,
+        record: StreamRecord<String, String>,
+    ) -> Result<(), BoxError> {
+        context.forward(record)
+    }
+
+    fn punctuate(
+        &mut self,
+        context: &mut ProcessorContext<'_, '_, String, String>,
+        _: Timer,
+        time: i64,
+    ) -> Result<(), BoxError> {
+        let tick = "tick".to_owned();
+        self.0.put(context, &tick, Some(&tick))?;
+        context.forward(Record::new(Some(tick.clone()), Some(tick), time))
+    }
+}
+
+/// The commit of a punctuation has the offsets of the inputs, although no record has moved them.
+#[tokio::test(flavor = "multi_thread")]
+async fn state_from_a_punctuation_is_no_loss_when_the_first_records_arrive_later() {
+    let builder = StreamsBuilder::new();
+    let ticks = Store::new("ticks", Str, Str);
+    builder.add_store(&ticks);
+    builder
+        .stream("in", Consumed::with(Str, Str))
+        .process(&["ticks"], move || Ticks(ticks.clone()))
+        .to("out", Produced::with(Str, Str));
+    let topology = builder.build().unwrap();
+
+    let place = Place::new().await;
+    place.create("in", 1).await;
+    place.create("out", 1).await;
+    for awaited in ["tick", "a"] {
+        let pairs = [("processing.guarantee", "exactly_once_v2")];
+        let application = crate::start(&topology, place.config("app"), &pairs).await;
+        place
+            .read_until("out", |out| last(out, awaited).is_some())
+            .await;
+        application.stop().await.unwrap();
+        place.send("in", [("a".into(), "x".into())]).await;
+    }
 }
