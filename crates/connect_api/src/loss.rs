@@ -116,4 +116,7 @@ pub struct CommittedPosition {
     /// Whether the log has lost its end, and somebody has accepted that. It has other records from
     /// `offset` on, so a higher offset in the other system must not make the task skip them.
     pub is_truncated: bool,
+    /// The log end offset at the assignment, if there is a bookmark and the cluster has told it. An
+    /// earlier task may have written the records up to there, which now come again.
+    pub log_end_offset: Option<i64>,
 }

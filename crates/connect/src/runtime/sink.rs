@@ -677,6 +677,7 @@ impl Sink {
             .iter()
             .filter(|at| self.resets.last(at).is_some());
         self.moved.extend(were_reset.cloned());
+        let mut positions = Vec::new();
         for (at, commit) in consumer.committed(partitions.to_vec()).await? {
             // The commits of a task have metadata.
             if commit.metadata.is_empty() {
@@ -686,11 +687,16 @@ impl Sink {
             }
 
             if let Some(position) = self.logs.position(&at, &commit)? {
-                self.task.restore(&at, &position);
-                self.committed.insert(at, position.offset);
+                positions.push((at, position));
             } else {
                 consumer.seek_to(&[at], Start::Earliest).await?;
             }
+        }
+
+        Box::pin(logs::add_log_ends(&self.logs.cluster, &mut positions)).await;
+        for (at, position) in positions {
+            self.task.restore(&at, &position);
+            self.committed.insert(at, position.offset);
         }
 
         self.partitions.extend(partitions.iter().cloned());

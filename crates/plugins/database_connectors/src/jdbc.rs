@@ -17,7 +17,6 @@ mod change_event;
 mod evolution;
 mod gate;
 mod group;
-mod lost_rows;
 mod plan;
 mod position;
 mod select;

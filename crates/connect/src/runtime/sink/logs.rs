@@ -7,9 +7,10 @@ use crate::{
     loss::{AcceptedLosses, CommittedPosition, TopicChange, TopicIdentity},
     runtime::offsets::OffsetStore,
 };
+use base::CollectOrdered;
 use client::{
-    Cluster, Metadata, OnUnknownTopic, TopicId, TopicPartition,
-    admin::CommittedOffset,
+    Admin, Cluster, Metadata, OnUnknownTopic, TopicId, TopicPartition,
+    admin::{CommittedOffset, IsolationLevel, OffsetSpec},
     consumer::{OnOutOfRange, Position},
     restores::{cluster_restores_between, highest_epoch},
 };
@@ -209,9 +210,40 @@ pub(super) const TRUNCATED: &str = "truncated";
 /// The member by which `mainstem backup restore-topic` says that this loss is a copied topic.
 const COPIED: &str = "copied";
 
+/// How long a task waits for an answer that it can do without.
+const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// Gives the positions with a bookmark their log end offsets. A partition without a leader must not
+/// hold up the others, so they can stay unknown.
+pub(super) async fn add_log_ends(
+    cluster: &Cluster,
+    positions: &mut [(TopicPartition, CommittedPosition)],
+) {
+    let requested = positions
+        .iter()
+        .filter(|(_, position)| position.bookmark.is_some())
+        .map(|(at, _)| (at.clone(), OffsetSpec::Latest))
+        .collect_map();
+    if requested.is_empty() {
+        return;
+    }
+
+    let admin = Admin::new(cluster);
+    let listed = admin.list_offsets(&requested, IsolationLevel::ReadUncommitted);
+    let Ok(listed) = tokio::time::timeout(TIMEOUT, listed).await else {
+        return;
+    };
+    let ends = listed
+        .into_iter()
+        .filter_map(|(at, end)| Some((at, end.ok()?.offset?)))
+        .collect_map();
+    for (at, position) in positions {
+        position.log_end_offset = ends.get(&*at).copied();
+    }
+}
+
 /// Returns the topics that do not exist. It returns none if the cluster does not tell at once.
 pub(super) async fn unknown_topics(cluster: &Cluster, topics: &[String]) -> Vec<String> {
-    const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
     let mut unknown = Vec::new();
     for topic in topics {
         let lookup = cluster.fresh_topic(topic, OnUnknownTopic::Fail);

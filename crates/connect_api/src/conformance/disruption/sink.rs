@@ -281,6 +281,7 @@ impl<'a> Run<'a> {
                             offset: self.committed,
                             bookmark: self.bookmark.clone(),
                             is_truncated: false,
+                            log_end_offset: Some(end),
                         },
                     );
                 }

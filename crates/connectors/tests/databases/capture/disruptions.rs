@@ -17,7 +17,7 @@ use connect::{
         check_source_deleted_input, check_source_disruption, check_source_hiding,
         check_source_truncation,
     },
-    record::Record,
+    record::{Record, SinkRecord},
 };
 use futures_util::future::join_all;
 use schema::data::{Data, Schema, Value};
@@ -419,4 +419,47 @@ async fn a_sink_stops_if_its_table_has_lost_rows() {
         let outcome = write_after(statement, moment, more).await;
         assert_eq!(outcome, expected, "{statement} while {moment:?}");
     }
+}
+
+/// The row 1 is committed, and then its table is empty. Returns whether the next task reports a
+/// loss at each of the two records that come again: a row 2, and the deletion of `deleted`.
+async fn replay_into_empty_table(deleted: i64) -> [bool; 2] {
+    let database = Database::new(Which::Sqlite).await;
+    database.run("CREATE TABLE t (id int PRIMARY KEY)").await;
+    let more = [
+        ("insert.mode", "upsert"),
+        ("pk.mode", "record_key"),
+        ("delete.enabled", "true"),
+    ];
+    let settings = runner::settings(&database, &more);
+    let row = |id: i64| Data::schemaless(Value::map([("id", Value::from(id))]));
+    let first = runner::record("t", 0, row(1), row(1));
+
+    let mut sink = runner::sink(&settings).await;
+    sink.put(std::slice::from_ref(&first)).await.unwrap();
+    let mut committed = connect_api::loss::CommittedPosition::default();
+    committed.offset = 1;
+    committed.bookmark = sink.bookmark(&first.at);
+    committed.log_end_offset = Some(3);
+    database.run("DELETE FROM t").await;
+
+    let mut sink = runner::sink(&settings).await;
+    sink.restore(&first.at, &committed);
+    let mut is_loss = async |record: SinkRecord| match sink.put(&[record]).await {
+        Ok(_) => {
+            assert_eq!(sink.progress().warnings, [""; 0]);
+            false
+        }
+        Err(error) => error.loss_id().is_some(),
+    };
+    [
+        is_loss(runner::record("t", 1, row(2), row(2))).await,
+        is_loss(runner::record("t", 2, row(deleted), Data::null())).await,
+    ]
+}
+
+#[tokio::test]
+async fn a_table_that_the_sink_has_emptied_before_a_crash_is_no_loss() {
+    assert_eq!(replay_into_empty_table(1).await, [false, false]);
+    assert_eq!(replay_into_empty_table(2).await, [false, true]);
 }

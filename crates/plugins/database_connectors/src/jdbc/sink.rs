@@ -6,12 +6,12 @@
 //! written: it would come again at each restart.
 
 mod connector;
+mod last_rows;
 mod planning;
 mod tables;
 
 use super::{
     group::Group,
-    lost_rows::{self, Occasion, Verdict},
     plan::{InsertMode, KeyMode, Tables},
     settings::{Sink, Vendor},
     source::explain,
@@ -33,6 +33,7 @@ use connect_api::{
     record::SinkRecord,
 };
 pub(super) use connector::SinkConnector;
+use last_rows::LastRows;
 use planning::Plan;
 use std::{
     collections::{BTreeSet, HashMap},
@@ -70,11 +71,7 @@ pub(crate) struct Task {
     refused: HashMap<(TopicPartition, i64), Error>,
     /// The settings because of which records were skipped. Each is logged once.
     skipping: BTreeSet<&'static str>,
-    /// The last row of each partition that has ended a transaction. They are looked up with each
-    /// new connection.
-    last_rows: HashMap<TopicPartition, StoredRow>,
-    /// The partition of the last record that was written. Its row is looked up before each write.
-    last_partition: Option<TopicPartition>,
+    last_rows: LastRows,
     accepted: AcceptedLosses,
     /// With `pk.mode=kafka`: how many more of each partition's first records are compared with the
     /// rows of their offsets.
@@ -109,53 +106,49 @@ impl Task {
             written: HashMap::new(),
             refused: HashMap::new(),
             skipping: BTreeSet::new(),
-            last_rows: HashMap::new(),
-            last_partition: None,
+            last_rows: LastRows::default(),
             accepted: AcceptedLosses::default(),
             comparisons: HashMap::new(),
             progress: Progress::default(),
         })
     }
 
-    async fn connect(&mut self) -> Result<Box<dyn Database>, Failure> {
-        let mut database =
-            driver::connect(&self.settings.access.address, self.settings.auto_create).await?;
-        self.check_last_rows(&mut *database).await?;
+    /// Returns a connection, after it has looked for the rows of earlier writes.
+    async fn connection(&mut self) -> Result<Box<dyn Database>, Failure> {
+        let settings = &self.settings;
+        let database = match self.database.take() {
+            Some(database) if !settings.fails_on_restore => database,
+            Some(mut database) => {
+                self.last_rows
+                    .look_up_newest(&mut *database, settings)
+                    .await?;
+                database
+            }
+            None => {
+                let mut database =
+                    driver::connect(&settings.access.address, settings.auto_create).await?;
+                self.last_rows.look_up_all(&mut *database, settings).await?;
+                database
+            }
+        };
+
+        // The plan of the next records would create the table again.
+        if self.last_rows.has_dropped_table() {
+            self.report_missing_rows()?;
+        }
         Ok(database)
     }
 
-    /// Whether the table of the last write has lost its rows since.
-    async fn has_lost_last_row(&mut self, database: &mut dyn Database) -> Result<bool, Failure> {
-        let last = self.last_partition.as_ref();
-        let Some(row) = last.and_then(|at| self.last_rows.get(at)) else {
-            return Ok(false);
-        };
-        let verdict = lost_rows::look_for(row, Occasion::NextWrite, &self.settings, database);
-        Ok(verdict.await? == Verdict::Lost)
-    }
-
-    /// Looks for the last row of each partition, as a new task would, and reports those that are
-    /// gone. One decision covers them all.
-    async fn check_last_rows(&mut self, database: &mut dyn Database) -> Result<(), Failure> {
-        let mut gone = Vec::new();
-        for (at, row) in &self.last_rows {
-            let verdict =
-                lost_rows::look_for(row, Occasion::NewConnection, &self.settings, database).await?;
-            if verdict != Verdict::Kept {
-                gone.push((at.clone(), verdict));
-            }
-        }
-
-        let lost = gone.iter().filter(|(_, verdict)| *verdict == Verdict::Lost);
-        let lost = Vec::from_iter(lost.map(|(at, _)| &self.last_rows[at]));
+    fn report_missing_rows(&mut self) -> Result<(), Failure> {
+        let lost = self.last_rows.lost();
         if let Some(first) = lost.first() {
-            let hash = lost.iter().map(|it| it.hash()).fold(0, u64::wrapping_add);
-            self.check_loss(&format!("rows {hash:x}"), &first.table)?;
+            let hashes = lost.iter().map(|row| row.hash());
+            let id = format!("rows {:x}", hashes.fold(0, u64::wrapping_add));
+            self.check_loss(&id, &first.table)?;
         }
 
-        for (at, _) in gone {
-            let row = self.last_rows.remove(&at).expect("it was just looked for");
-            self.warn_of_lost_rows(&row.table);
+        for table in self.last_rows.remove_missing() {
+            self.warn_of_lost_rows(&table);
         }
         Ok(())
     }
@@ -190,15 +183,7 @@ impl Task {
     }
 
     async fn write(&mut self, records: &[SinkRecord]) -> Result<SinkReply, Failure> {
-        let mut database = match self.database.take() {
-            Some(mut database) => {
-                if self.settings.fails_on_restore && self.has_lost_last_row(&mut *database).await? {
-                    self.check_last_rows(&mut *database).await?;
-                }
-                database
-            }
-            None => self.connect().await?,
-        };
+        let mut database = self.connection().await?;
         let is_new = |record: &&SinkRecord| {
             self.written
                 .get(&record.at)
@@ -247,10 +232,17 @@ impl Task {
                 tables,
                 refused,
                 skipped,
+                last_partition,
             } = self.plan(database, part).await?;
             if std::mem::take(&mut self.has_changed) {
                 parts.push(part);
                 continue;
+            }
+
+            // A plan ends at a record that will make the task fail.
+            if self.is_tolerant || refused.is_empty() {
+                self.last_rows.note_plan(part, &groups);
+                self.report_missing_rows()?;
             }
 
             let mut tables: Vec<_> = tables
@@ -289,12 +281,8 @@ impl Task {
             let written = database.write(&tables, &writes).await;
             let refused = match (written, part) {
                 (Ok(()), _) => {
-                    for run in part.chunk_by(|a, b| a.at == b.at) {
-                        self.last_rows.remove(&run[0].at);
-                    }
-                    self.last_partition = part.last().map(|record| record.at.clone());
                     self.last_rows
-                        .extend(self.last_partition.clone().zip(last_row));
+                        .note_write(part, last_partition.cloned().zip(last_row));
                     self.progress.dropped_records += skipped;
                     refused
                 }
@@ -391,15 +379,11 @@ impl SinkTask for Task {
     }
 
     fn restore(&mut self, at: &TopicPartition, committed: &CommittedPosition) {
-        let row = committed
-            .bookmark
-            .as_ref()
-            .and_then(|it| StoredRow::of_bookmark(self.settings.access.quoting, it));
-        self.last_rows.extend(row.map(|row| (at.clone(), row)));
+        self.last_rows.restore(at, committed, &self.settings);
     }
 
     fn bookmark(&self, at: &TopicPartition) -> Option<String> {
-        self.last_rows.get(at)?.bookmark(&at.topic)
+        self.last_rows.bookmark(at)
     }
 
     fn looks_at(&self) -> Parts {
@@ -461,8 +445,7 @@ impl SinkTask for Task {
     }
 
     fn revoked<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<()>> {
-        self.last_rows
-            .retain(|partition, _| !partitions.contains(partition));
+        self.last_rows.forget(partitions);
         self.comparisons
             .retain(|partition, _| !partitions.contains(partition));
         self.written

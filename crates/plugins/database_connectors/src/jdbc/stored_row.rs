@@ -2,6 +2,7 @@
 //! belong to another topic.
 
 use super::{
+    group::Group,
     select::placeholder,
     write::{Change, Shape},
 };
@@ -123,6 +124,13 @@ impl StoredRow {
             },
             &key,
         )
+    }
+
+    pub(crate) fn is_deleted_by(&self, group: &Group) -> bool {
+        let Group { shape, rows } = group;
+        // A deletion without a key is a truncation.
+        let has_row = || shape.keys.is_empty() || rows.contains(&self.select.parameters);
+        shape.change == Change::Delete && shape.table == self.table && has_row()
     }
 
     /// Tells rows apart without showing their keys.

@@ -12,6 +12,7 @@ use crate::{
     },
 };
 use base::CollectOrdered;
+use client::TopicPartition;
 use connect_api::record::SinkRecord;
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
@@ -28,6 +29,8 @@ pub(super) struct Plan<'a> {
     pub(super) refused: Vec<(&'a SinkRecord, String)>,
     /// How many records the settings leave out.
     pub(super) skipped: u64,
+    /// The partition of the record that the last row comes from.
+    pub(super) last_partition: Option<&'a TopicPartition>,
 }
 
 impl Task {
@@ -39,11 +42,12 @@ impl Task {
     ) -> Result<Plan<'a>, Failure> {
         let mut refused = Vec::new();
         let mut skipped = 0;
+        let mut last_partition = None;
         let mut groups = Vec::<Group>::new();
         let rules = Arc::clone(&self.settings.rules);
         let mut names = BTreeMap::new();
         let names_by_source = rules.names_by_source();
-        for record in batch {
+        for &record in batch {
             // A tombstone has no source, and only repeats the delete event before it.
             if names_by_source && record.record.value.value.is_null() {
                 continue;
@@ -122,8 +126,9 @@ impl Task {
                             .await?;
                     }
                     append(&mut groups, shape, parameters);
+                    last_partition = Some(&record.at);
                 }
-                Err(reason) => refused.push((*record, reason.to_string())),
+                Err(reason) => refused.push((record, reason.to_string())),
             }
 
             if self.has_changed || !self.is_tolerant && !refused.is_empty() {
@@ -136,6 +141,7 @@ impl Task {
             tables: names.into_values().collect_set(),
             refused,
             skipped,
+            last_partition,
         })
     }
 
