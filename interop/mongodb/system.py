@@ -1,4 +1,4 @@
-"""The other system of the conformance tests in `crates/connectors/tests/worker/mongodb.rs`. Each line of input gets one of numbers."""
+"""The other system of the conformance tests in `crates/connectors/tests/worker/mongodb.rs`. Each line of input gets one with a list."""
 
 import sys
 from contextlib import ExitStack
@@ -17,6 +17,8 @@ with ExitStack() as stack:
                 collection.insert_many({"_id": it, "card": "top-secret"} for it in numbers)
             case ["read"]:
                 result = [document["n"] for document in collection.find()]
+            case ["dump"]:
+                result = list(collection.find())
             case ["copy", source, target]:
                 database.members[0].copy_files(source, target)
                 until("primary", database.members[0].is_primary)

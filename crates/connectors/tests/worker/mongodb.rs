@@ -4,8 +4,8 @@ use connect_api::{
     config_def::Settings,
     conformance::{
         Disruption, Mistake, Moment, Outcome, Relay, SinkSystem, SourceSystem, System,
-        check_sink_advice, check_sink_as_guest, check_sink_disruption, check_source_advice,
-        check_source_as_guest, check_source_disruption, check_source_hiding,
+        check_sink_advice, check_sink_as_guest, check_sink_disruption, check_sink_nulls,
+        check_source_advice, check_source_as_guest, check_source_disruption, check_source_hiding,
         check_source_truncation,
     },
     plugin::ConnectorPlugin,
@@ -23,16 +23,14 @@ use std::{
 struct Script(Child);
 
 impl Script {
-    fn ask(&mut self, command: &str) -> Vec<u64> {
+    fn reply_to(&mut self, command: &str) -> String {
         writeln!(self.0.stdin.as_mut().unwrap(), "{command}").unwrap();
-        serde_json::from_str(
-            &BufReader::new(self.0.stdout.as_mut().unwrap())
-                .lines()
-                .next()
-                .unwrap()
-                .unwrap(),
-        )
-        .unwrap()
+        let output = BufReader::new(self.0.stdout.as_mut().unwrap());
+        output.lines().next().unwrap().unwrap()
+    }
+
+    fn ask(&mut self, command: &str) -> Vec<u64> {
+        serde_json::from_str(&self.reply_to(command)).unwrap()
     }
 
     async fn relay(&mut self) -> Relay {
@@ -199,6 +197,15 @@ async fn the_sink_skips_nothing() {
             assert!(is_right, "{disruption:?} while {moment:?}: {outcome:?}");
         }
     }
+}
+
+#[tokio::test]
+#[ignore = "needs MongoDB; run by cargo xtask interop mongodb-faults"]
+async fn the_sink_keeps_nulls() {
+    let mut set = ReplicaSet::start().await;
+    let settings = set.settings();
+    let stored = async || set.script.reply_to("dump");
+    check_sink_nulls(&mongodb::sink(), &settings, stored).await;
 }
 
 #[tokio::test]
