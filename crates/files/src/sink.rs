@@ -260,10 +260,9 @@ struct Sink {
 
 impl Sink {
     fn store(&mut self) -> file_io::store::Result<Arc<dyn Store>> {
-        let store = self
-            .store
-            .take()
-            .map_or_else(|| self.plan.access.connect(&self.plan.root), Ok)?;
+        let plan = &self.plan;
+        let connect = || plan.access.connect(&plan.root, &plan.file_check);
+        let store = self.store.take().map_or_else(connect, Ok)?;
         Ok(self.store.insert(store).clone())
     }
 

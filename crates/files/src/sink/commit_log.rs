@@ -330,6 +330,16 @@ impl CommitLog {
                 .as_str()
                 .zip(file["path"].as_str())
                 .ok_or_else(damaged)?;
+
+            // Whoever can write into the folder could make the sink move any file of its user. But
+            // a folder that was moved also names other paths, where nothing is left.
+            if !plan.root.contains(staged) || !plan.root.contains(path) {
+                match if_found(store.stat(staged))? {
+                    Some(_) => return Err(damaged()),
+                    None => continue,
+                }
+            }
+
             // A file that is gone was moved by another task, or by an earlier attempt.
             if let Err(error) = store.rename(staged, path)
                 && (error.kind != ErrorKind::NotFound || if_found(store.stat(staged))?.is_some())

@@ -13,6 +13,7 @@ use connect_api::{
         keys::{choice, optional, required, text},
         tolerates_errors,
     },
+    resources::FileCheck,
 };
 use file_io::{
     format::{WriteFormat, avro, parquet::Encoding},
@@ -68,6 +69,7 @@ pub(super) struct Plan {
     pub(super) target: Target,
     pub(super) root: Location,
     pub(super) access: Access,
+    pub(super) file_check: FileCheck,
     pub(super) topics: Location,
     /// The folder with this connector's commit logs.
     pub(super) logs: Location,
@@ -322,6 +324,7 @@ impl Plan {
             topics,
             root,
             access,
+            file_check: FileCheck::current(),
             format,
             gzip,
             extension,

@@ -4,6 +4,7 @@ use super::{envelope::Envelope, path_columns::Scope, progress::Progress};
 use connect_api::{
     Result,
     config_def::{Config, Key, keys::optional, tolerates_errors},
+    resources::FileCheck,
 };
 use file_io::{
     format::{Fault, Input, MAX_MEMORY_KEY, ReadFormat, codec, magic::Container},
@@ -23,6 +24,7 @@ pub(super) struct Plan {
     /// Folders or files. `${yyyy}` in a path stands for a part of the current time.
     pub(super) roots: Vec<Location>,
     pub(super) access: Access,
+    pub(super) file_check: FileCheck,
     pub(super) is_recursive: bool,
     pub(super) selection: Selection,
     pub(super) format: ReadFormat,
@@ -189,6 +191,7 @@ impl Plan {
             root_key,
             roots: Vec::new(),
             access: Access::default(),
+            file_check: FileCheck::current(),
             is_recursive: true,
             selection,
             format,
@@ -331,7 +334,7 @@ impl Plan {
             let probe = root.join("_mainstem_check");
             let listed = self
                 .access
-                .connect(&root)
+                .connect(&root, &self.file_check)
                 .and_then(|store| match root.is_bucket() {
                     true => store.list(&probe.path, false, &mut drop),
                     false => if_found(store.stat(if root.path.is_empty() {

@@ -16,7 +16,6 @@ use connect_api::{
     record::{
         Document, Header, Record, SourceOffsets, SourcePartition, SourceRecord, offset_tombstone,
     },
-    resources::FileCheck,
 };
 use file_io::{
     format::{CHUNK_SIZE, Fault, Input, json::Survey},
@@ -44,7 +43,6 @@ const MAX_SHOWN: usize = 3;
 
 pub(super) struct Scanner {
     plan: Plan,
-    file_check: FileCheck,
     /// The index of the task, and the number of tasks.
     share: (u32, u32),
     /// For each root, once it was used.
@@ -138,7 +136,6 @@ impl Scanner {
     pub(super) fn new(plan: Plan, share: Option<(u32, u32)>) -> Self {
         Self {
             plan,
-            file_check: FileCheck::current(),
             share: share.filter(|(_, count)| *count > 0).unwrap_or((0, 1)),
             stores: Vec::new(),
             roots: Vec::new(),
@@ -354,23 +351,6 @@ impl Scanner {
                 || store.stat(&entry.path).is_ok_and(|now| now != *entry))
     }
 
-    /// An allowed folder can have links, and files that the worker keeps from its connectors.
-    fn require_file(&self, root: usize, entry: &Entry) -> store::Result<()> {
-        if self.roots[root].store != "file:" {
-            return Ok(());
-        }
-
-        let path = host::fs::from_uri_path(&entry.path);
-        self.file_check.require(path).map_err(|error| {
-            let kind = if error.is_retriable() {
-                ErrorKind::Unavailable
-            } else {
-                ErrorKind::Refused
-            };
-            store::Error::new(kind, error.to_string())
-        })
-    }
-
     /// Opens a queued file, or cleans it up.
     fn open_or_clean_up(
         &mut self,
@@ -382,8 +362,6 @@ impl Scanner {
             ..
         }: QueuedFile,
     ) -> store::Result<()> {
-        self.require_file(root, &entry)?;
-
         let tracked = self.files.get(name);
         // Roots can overlap, so the file may have been read since it was listed.
         if self.halt_at.as_ref().is_some_and(|it| it != name)

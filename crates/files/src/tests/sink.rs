@@ -6,9 +6,10 @@ use connect_api::{
     loss::Fingerprint,
     plugin::Task,
     record::{Record, SinkRecord},
+    resources::{Resource, with_check},
 };
 use schema::data::{Data, Schema, Value};
-use std::{fs, ops::Range, path::Path};
+use std::{fs, ops::Range, path::Path, sync::Arc};
 use tempfile::tempdir;
 
 pub(super) const SINK: Pairs<'_> = &[
@@ -164,6 +165,48 @@ async fn a_task_that_slept_through_many_commits_adds_nothing() {
             .to_string()
             .contains("the topic was created anew")
     );
+}
+
+#[tokio::test]
+async fn a_planted_commit_moves_no_file_into_the_folder_or_out_of_it() {
+    let outside = tempdir().unwrap();
+    let folder = outside.path().join("lake");
+    let log = folder.join("logs/connector/t/0");
+    fs::create_dir_all(&log).unwrap();
+
+    for (staged, path) in [
+        ("private", "lake/stolen"),
+        ("lake/../private", "lake/stolen"),
+        ("lake/planted", "script"),
+    ] {
+        let staged = outside.path().join(staged);
+        let path = outside.path().join(path);
+        fs::write(&staged, "text").unwrap();
+        let moves = serde_json::json!([{"staged": staged, "path": path}]);
+        let commit = serde_json::json!({"topics_dir": "topics", "next_offset": 0, "files": moves});
+        fs::write(log.join(format!("{:020}.json", 0)), commit.to_string()).unwrap();
+
+        let error = sink(&folder, &[]).put(&numbers(0..2)).await.unwrap_err();
+        assert!(error.to_string().contains("is damaged"), "{error}");
+        assert!(staged.exists() && !path.exists(), "{}", staged.display());
+    }
+}
+
+#[tokio::test]
+async fn a_file_that_the_worker_refuses_is_not_written() {
+    let folder = tempdir().unwrap();
+    let topics = folder.path().join("topics");
+    let check = Arc::new(move |resource: Resource| match resource {
+        Resource::FoundFile(path) if path.starts_with(&topics) => {
+            Err(connect_api::Error::new("not allowed"))
+        }
+        _ => Ok(()),
+    });
+
+    let mut task = with_check(check, || sink(folder.path(), &[]));
+    let error = task.put(&numbers(0..2)).await.unwrap_err();
+    assert!(error.to_string().contains("not allowed"), "{error}");
+    assert_eq!(listing(folder.path()), "");
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ mod objects;
 pub mod s3;
 
 use bytes::Bytes;
-use connect_api::resources::{self, Resource};
+use connect_api::resources::{self, FileCheck, Resource};
 use std::{
     collections::BTreeSet,
     fmt,
@@ -206,6 +206,12 @@ impl Location {
         path.strip_prefix(&self.path)?.strip_prefix('/')
     }
 
+    /// Whether a path lies below this folder, and does not climb out of it again.
+    pub fn contains(&self, path: &str) -> bool {
+        self.relative(path)
+            .is_some_and(|rest| rest.split(['/', '\\']).all(|part| part != ".."))
+    }
+
     pub fn is_bucket(&self) -> bool {
         ["s3", "gs:", "az:"]
             .iter()
@@ -251,10 +257,11 @@ impl Access {
         resources::require_cloud(&usage.urls, &usage.files, &usage.roles)
     }
 
-    /// Creates the client of a store. It sends no request yet.
-    pub fn connect(&self, location: &Location) -> Result<Arc<dyn Store>> {
+    /// Creates the client of a store. It sends no request yet. `file_check` judges each local file
+    /// that the store reads, writes, moves or deletes.
+    pub fn connect(&self, location: &Location, file_check: &FileCheck) -> Result<Arc<dyn Store>> {
         Ok(match location.store.split_once("://") {
-            None => Arc::new(folder::Folder),
+            None => Arc::new(folder::Folder::new(file_check.clone())),
             Some(("s3" | "s3a" | "s3n", bucket)) => self.s3.connect(bucket)?,
             Some(("gs", bucket)) => self.gcs.connect(bucket)?,
             Some(("az", container)) => self.azure.connect(container)?,

@@ -6,6 +6,7 @@ use connect_api::{
         Config, ConfigDef, Key, Settings,
         keys::{choice, secret},
     },
+    resources::FileCheck,
 };
 use file_io::{
     format::{Fault, Input, Item, ReadFormat, Reader},
@@ -57,6 +58,7 @@ pub(super) const ALIASES: [(&str, &str); 15] = [
 
 pub(super) struct Storage {
     pub(super) access: Access,
+    pub(super) file_check: FileCheck,
     /// No file outside this folder is touched, whatever the metadata names.
     root: Option<Location>,
     stores: Mutex<BTreeMap<String, Arc<dyn Store>>>,
@@ -127,6 +129,7 @@ impl Storage {
 
         Ok(Self {
             access,
+            file_check: FileCheck::current(),
             root,
             stores: Mutex::default(),
         })
@@ -149,7 +152,8 @@ impl Storage {
 
         let mut stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner);
         if !stores.contains_key(&location.store) {
-            stores.insert(location.store.clone(), self.access.connect(&location)?);
+            let store = self.access.connect(&location, &self.file_check)?;
+            stores.insert(location.store.clone(), store);
         }
         Ok((stores[&location.store].clone(), location.path))
     }
@@ -286,9 +290,7 @@ pub(super) fn locate(uri: &str) -> Result<Location, String> {
 }
 
 pub(super) fn is_within(location: &Location, folder: &Location) -> bool {
-    let is_below = |rest: &str| rest.split(['/', '\\']).all(|part| part != "..");
-    location == folder
-        || (location.store == folder.store && folder.relative(&location.path).is_some_and(is_below))
+    location == folder || (location.store == folder.store && folder.contains(&location.path))
 }
 
 /// Splits `abfss://CONTAINER@ACCOUNT.HOST/PATH`.

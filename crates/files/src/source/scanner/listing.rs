@@ -123,7 +123,10 @@ impl Scanner {
         }
 
         if self.stores.is_empty() {
-            let stores = current.iter().map(|root| self.plan.access.connect(root));
+            let plan = &self.plan;
+            let stores = current
+                .iter()
+                .map(|root| plan.access.connect(root, &plan.file_check));
             self.stores = stores.collect::<store::Result<_>>()?;
             self.stores.extend_from_within(..);
         }

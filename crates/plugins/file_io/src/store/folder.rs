@@ -4,6 +4,7 @@ use super::{
     Entry, Error, ErrorKind, RangeReader, Result, Store, if_found, temporary, warn_skipped,
 };
 use bytes::Bytes;
+use connect_api::resources::FileCheck;
 use host::fs::{from_uri_path as native, to_uri_path};
 use std::{
     fs::{self, File, Metadata},
@@ -13,7 +14,28 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-pub(super) struct Folder;
+pub(super) struct Folder {
+    file_check: FileCheck,
+}
+
+impl Folder {
+    pub(super) fn new(file_check: FileCheck) -> Self {
+        Self { file_check }
+    }
+
+    /// That a connector may use its folder does not say enough. The folder can have links, and
+    /// files that the worker keeps from its connectors. A commit log or a catalog can name any path.
+    fn require(&self, path: &str) -> Result<()> {
+        self.file_check.require(native(path)).map_err(|error| {
+            let kind = if error.is_retriable() {
+                ErrorKind::Unavailable
+            } else {
+                ErrorKind::Refused
+            };
+            Error::new(kind, error.to_string())
+        })
+    }
+}
 
 impl Store for Folder {
     fn list(&self, path: &str, is_recursive: bool, found: &mut dyn FnMut(Entry)) -> Result<()> {
@@ -47,6 +69,8 @@ impl Store for Folder {
 
     fn open(&self, listed: &mut Entry) -> Result<Box<dyn RangeReader>> {
         let path = listed.path.clone();
+        self.require(&path)?;
+
         let file = File::open(native(&path)).map_err(failed("open", &path))?;
         *listed = entry(
             path.clone(),
@@ -56,6 +80,8 @@ impl Store for Folder {
     }
 
     fn write(&self, path: &str, content: &mut dyn Read) -> Result<()> {
+        self.require(path)?;
+
         let mut write = || {
             create_parent(native(path))?;
             let mut file = File::create(native(path))?;
@@ -69,6 +95,8 @@ impl Store for Folder {
     }
 
     fn create(&self, path: &str, mut content: &[u8]) -> Result<()> {
+        self.require(path)?;
+
         let draft = temporary(path);
         self.write(&draft, &mut content)?;
         let linked =
@@ -78,7 +106,12 @@ impl Store for Folder {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
+        self.require(from)?;
+        self.require(to)?;
+
         create_parent(native(to)).map_err(failed("create the folder of", to))?;
+        remove_checksum(native(to)).map_err(failed("delete the checksum of", to))?;
+
         match fs::rename(native(from), native(to)) {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
                 let draft = temporary(to);
@@ -96,6 +129,7 @@ impl Store for Folder {
     }
 
     fn delete(&self, path: &str) -> Result<()> {
+        self.require(path)?;
         if_found(fs::remove_file(native(path)).map_err(failed("delete", path))).map(drop)
     }
 }
@@ -155,6 +189,16 @@ fn create_parent(path: &Path) -> io::Result<()> {
         }
         created => created.and_then(|()| sync_parent(parent)),
     }
+}
+
+/// Hadoop's client for local files would compare a new file with the checksum of an earlier one.
+fn remove_checksum(path: &Path) -> io::Result<()> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let checksum = path.with_file_name(format!(".{name}.crc"));
+    if checksum.exists() {
+        fs::remove_file(checksum)?;
+    }
+    Ok(())
 }
 
 fn sync_parent(path: &Path) -> io::Result<()> {

@@ -78,14 +78,6 @@ impl FolderCatalog {
     }
 
     fn write_hint(&self, name: &str, number: i64) -> Result<()> {
-        // Hadoop's client for local files would compare the hint with the checksum of an earlier
-        // one.
-        if self.warehouse.starts_with("file:") {
-            self.storage.delete(&format!(
-                "{}/metadata/.version-hint.text.crc",
-                self.location(name)
-            ))?;
-        }
         self.storage
             .write(
                 &(self.location(name) + HINT),

@@ -18,7 +18,7 @@ use crate::{
 use connect_api::{
     Result,
     config_def::{Config, Settings},
-    resources,
+    resources::{self, FileCheck},
 };
 use file_io::store::s3;
 use serde_json::{Value as Json, json};
@@ -34,6 +34,8 @@ pub(super) struct RestCatalog {
     root: Option<String>,
     /// Whether the sink lets the catalog sign its requests, once the catalog has offered that.
     accepts_signing: OnceLock<bool>,
+    /// The storage of a table is made after the task's start, when no check is current.
+    file_check: FileCheck,
 }
 
 impl RestCatalog {
@@ -53,6 +55,7 @@ impl RestCatalog {
             effective: OnceLock::new(),
             root: None,
             accepts_signing: OnceLock::new(),
+            file_check: FileCheck::current(),
         })
     }
 
@@ -165,6 +168,8 @@ impl Catalog for RestCatalog {
         }
 
         let mut storage = Storage::new(&settings, &metadata.location, None)?;
+        storage.file_check = self.file_check.clone();
+
         let accepts_offer = CatalogSigner::is_offered(&self.given, &settings)
             && *self
                 .accepts_signing
