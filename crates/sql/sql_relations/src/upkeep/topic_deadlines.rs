@@ -3,7 +3,7 @@ use super::{job::Job, problems::Problem};
 use crate::{running::Relations, views::inputs::event_time::is_kept_topic};
 use client::{
     Admin, ErrorCode,
-    admin::{ConfigChange, ConfigEntry, DescribeConfigsOptions, Resource},
+    admin::{ConfigChange, ConfigEntry, ConfigSource, DescribeConfigsOptions, Resource},
 };
 use query::Result;
 use sql_catalog::catalog::{errors::system_error, objects::Objects};
@@ -61,7 +61,8 @@ impl Job for TopicDeadlines {
 impl TopicDeadlines {
     /// Only an internal topic of a view has an `internal_name`. No time is ever raised.
     fn changes(&self, internal_name: Option<&str>, settings: &[ConfigEntry]) -> Vec<ConfigChange> {
-        let value = |name: &str| settings.iter().find(|it| it.name == name)?.value.as_deref();
+        let entry = |name: &str| settings.iter().find(|it| it.name == name);
+        let value = |name: &str| entry(name)?.value.as_deref();
 
         let mut limits = Vec::new();
         if value("cleanup.policy").is_some_and(|it| it.contains("compact")) {
@@ -85,8 +86,13 @@ impl TopicDeadlines {
         let mut changes = Vec::new();
         for (name, limit_ms) in limits {
             let present_ms = value(name).and_then(|it| it.parse::<i64>().ok());
-            if !present_ms.is_some_and(|it| (0..=limit_ms).contains(&it)) {
-                changes.push(ConfigChange::Set(name.to_owned(), limit_ms.to_string()));
+            let sufficient_ms = present_ms.filter(|it| (0..=limit_ms).contains(it));
+
+            // Undo goes only by the topic's own maximum, and not by the brokers' default.
+            let is_inherited = entry(name).is_some_and(|it| it.source != ConfigSource::Topic);
+            if sufficient_ms.is_none() || is_inherited && name == "max.compaction.lag.ms" {
+                let wanted_ms = sufficient_ms.unwrap_or(limit_ms);
+                changes.push(ConfigChange::Set(name.to_owned(), wanted_ms.to_string()));
             }
         }
         changes
