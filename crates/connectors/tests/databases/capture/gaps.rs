@@ -551,13 +551,19 @@ async fn a_cascade_that_the_log_lacks_is_a_loss() {
         ("NS.(shops|t)", "DELETE FROM shops"),
         ("NS.(shops|t)", "UPDATE shops SET id = 2"),
         ("NS.t", "DELETE FROM shops"),
+        ("NS.t", "DELETE FROM cities"),
     ] {
         let database = database(Which::Mariadb).await;
         database
             .run(
-                "CREATE TABLE shops (id int PRIMARY KEY, n int); CREATE TABLE t (id int PRIMARY \
-                 KEY, shop int, FOREIGN KEY (shop) REFERENCES shops (id) ON DELETE CASCADE ON \
-                 UPDATE CASCADE); INSERT INTO shops VALUES (1, 0); INSERT INTO t VALUES (1, 1)",
+                "CREATE TABLE cities (id int PRIMARY KEY);
+                 CREATE TABLE shops (id int PRIMARY KEY, n int, city int,
+                     FOREIGN KEY (city) REFERENCES cities (id) ON DELETE CASCADE);
+                 CREATE TABLE t (id int PRIMARY KEY, shop int,
+                     FOREIGN KEY (shop) REFERENCES shops (id) ON DELETE CASCADE ON UPDATE CASCADE);
+                 INSERT INTO cities VALUES (1);
+                 INSERT INTO shops VALUES (1, 0, 1);
+                 INSERT INTO t VALUES (1, 1)",
             )
             .await;
         let settings = settings(&database, &[("table.include.list", tables)]);

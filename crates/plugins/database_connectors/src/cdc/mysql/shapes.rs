@@ -167,32 +167,81 @@ impl Mysql {
             .as_deref()
             == Some("OFF");
 
-        let mut cascades = Vec::new();
+        let mut candidates = Vec::new();
         for (names, (child_columns, parent_columns)) in keys {
             let [namespace, table, constraint, parent_namespace, parent] = names;
-            let child = TableId::new(&namespace, &table);
-            if !self.settings.reads(&child) {
-                continue;
-            }
-
-            // MariaDB hides `referential_constraints` from a user who may only read.
-            let sql = format!("SHOW CREATE TABLE {}", SQL.table(&child));
-            let definition = unless_denied(rows(self, &sql).await)?.concat().concat();
-            let start = format!("CONSTRAINT {} FOREIGN KEY", SQL.quote(&constraint));
-            let clause = definition.lines().find(|it| it.contains(&start));
-
-            cascades.push(Cascade {
-                child,
+            let cascade = Cascade {
+                child: TableId::new(&namespace, &table),
                 parent: TableId::new(&parent_namespace, &parent),
                 child_columns,
                 parent_columns,
-                on_delete: reaction(clause, "DELETE"),
-                on_update: reaction(clause, "UPDATE"),
+                on_delete: Reaction::Unknown,
+                on_update: Reaction::Unknown,
                 is_logged,
-            });
+            };
+            candidates.push((constraint, cascade));
+        }
+
+        let (captured, others): (Vec<_>, Vec<_>) = candidates
+            .into_iter()
+            .partition(|(_, cascade)| self.settings.reads(&cascade.child));
+        let mut cascades = Vec::new();
+        for (constraint, cascade) in captured {
+            cascades.push(self.with_reactions(&constraint, cascade).await?);
         }
         cascades.retain(|it| [it.on_delete, it.on_update] != [Reaction::Nothing; 2]);
+
+        // A source follows only the keys of its own tables.
+        if self.settings.source.is_none() {
+            self.add_indirect_deletions(&mut cascades, others).await?;
+        }
         Ok(cascades)
+    }
+
+    /// Adds the deletions that reach a captured table through the `others`, which are the foreign
+    /// keys of tables that are not captured.
+    async fn add_indirect_deletions(
+        &mut self,
+        cascades: &mut Vec<Cascade>,
+        mut others: Vec<(String, Cascade)>,
+    ) -> Result<()> {
+        let mut unvisited = cascades.clone();
+        while let Some(known) = unvisited.pop() {
+            if known.on_delete == Reaction::Nothing {
+                continue;
+            }
+
+            let of_parent =
+                Vec::from_iter(others.extract_if(.., |(_, it)| it.child == known.parent));
+            for (constraint, cascade) in of_parent {
+                let cascade = self.with_reactions(&constraint, cascade).await?;
+                if matches!(cascade.on_delete, Reaction::Follow | Reaction::Unknown) {
+                    let indirect = Cascade {
+                        parent: cascade.parent,
+                        parent_columns: cascade.parent_columns,
+                        on_update: Reaction::Nothing,
+                        ..known.clone()
+                    };
+                    unvisited.push(indirect.clone());
+                    cascades.push(indirect);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn with_reactions(&mut self, constraint: &str, cascade: Cascade) -> Result<Cascade> {
+        // MariaDB hides `referential_constraints` from a user who may only read.
+        let sql = format!("SHOW CREATE TABLE {}", SQL.table(&cascade.child));
+        let definition = unless_denied(rows(self, &sql).await)?.concat().concat();
+        let start = format!("CONSTRAINT {} FOREIGN KEY", SQL.quote(constraint));
+        let clause = definition.lines().find(|it| it.contains(&start));
+
+        Ok(Cascade {
+            on_delete: reaction(clause, "DELETE"),
+            on_update: reaction(clause, "UPDATE"),
+            ..cascade
+        })
     }
 }
 
