@@ -7,10 +7,12 @@ use crate::health::{Part, Problem};
 use serde_json::{Map, Value};
 
 /// The settings that can name a file or a folder of the worker.
-const PATH_SETTINGS: [&str; 5] = [
+const PATH_SETTINGS: [&str; 7] = [
     "connection.url",
     "file",
     "fs.uris",
+    "hdfs.url",
+    "iceberg.catalog.warehouse",
     "input.path",
     "store.url",
 ];
