@@ -1,6 +1,6 @@
 use super::{
     database::{Database, Which},
-    runner::{check, put, record, settings, sink, sink_plugin},
+    runner::{check, on_each, put, record, settings, sink, sink_plugin},
 };
 use connect::record::SinkRecord;
 use schema::data::{Data, Decimal, Schema, Value};
@@ -660,3 +660,19 @@ async fn errors_name_the_next_step() {
         ("pk.fields", expected)
     );
 }
+
+async fn a_new_table_keeps_similar_keys_apart(which: Which) {
+    let database = Database::new(which).await;
+    let upsert = [
+        ("insert.mode", "upsert"),
+        ("pk.mode", "record_value"),
+        ("pk.fields", "name"),
+        ("auto.create", "true"),
+    ];
+    let records = [user(0, 1, "a"), user(1, 2, "A"), user(2, 3, "a ")];
+    assert_eq!(
+        write(&database, &upsert, &records).await,
+        ["1|a", "2|A", "3|a "]
+    );
+}
+on_each!(a_new_table_keeps_similar_keys_apart);

@@ -258,6 +258,19 @@ pub(crate) fn rows_at_once(dialect: Dialect, left: usize, columns: usize) -> usi
     1 << limit.ilog2()
 }
 
+/// Finds MariaDB's or MySQL's collation in which case and trailing spaces count, and the version.
+pub(super) const KEY_COLLATION: &str = "SELECT collation_name, VERSION() \
+    FROM information_schema.collations \
+    WHERE collation_name IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')";
+
+/// Returns the collation of keys for the rows of [`KEY_COLLATION`]. MySQL before 8.0 has none in
+/// which trailing spaces count.
+pub(super) fn key_collation(found: &[Vec<Cell>]) -> String {
+    found
+        .first()
+        .map_or_else(|| "utf8mb4_bin".to_owned(), |row| row[0].to_string())
+}
+
 /// A column that a table needs.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct NewColumn<'a> {
@@ -285,6 +298,7 @@ pub(crate) fn create_table(
     quoting: Quoting,
     table: &TableName,
     columns: &[NewColumn<'_>],
+    key_collation: &str,
 ) -> Result<String, NoType> {
     let mut parts = Vec::new();
     let texts = columns
@@ -292,7 +306,7 @@ pub(crate) fn create_table(
         .filter(|column| column.key && column.schema.kind() == &Kind::String)
         .count();
     for column in columns {
-        let kind = type_name(quoting.dialect, column, texts)?;
+        let kind = collated(type_name(quoting.dialect, column, texts)?, key_collation);
         let null = if column.key || !can_be_null(column.schema) {
             "NOT NULL"
         } else {
@@ -327,13 +341,24 @@ pub(crate) fn add_column(
     quoting: Quoting,
     table: &TableName,
     column: &NewColumn<'_>,
+    key_collation: &str,
 ) -> Result<String, NoType> {
-    let kind = type_name(quoting.dialect, column, 1)?;
+    let kind = collated(type_name(quoting.dialect, column, 1)?, key_collation);
     Ok(format!(
         "ALTER TABLE {} ADD {} {kind} NULL",
         quoting.table(table),
         quoting.identifier(column.name)
     ))
+}
+
+/// MySQL's text keys, which alone are `VARCHAR`, are compared as they are, as Kafka compares keys:
+/// `a`, `A` and `a` with a trailing space are three rows.
+fn collated(type_name: String, key_collation: &str) -> String {
+    if type_name.starts_with("VARCHAR") {
+        format!("{type_name} COLLATE {key_collation}")
+    } else {
+        type_name
+    }
 }
 
 fn can_be_null(schema: &Schema) -> bool {
@@ -344,8 +369,7 @@ fn can_be_null(schema: &Schema) -> bool {
 /// `texts` is how many columns of the key have texts.
 ///
 /// MySQL's texts say their character set, because that of the server or of an older table may lack
-/// characters. Those of keys are compared as they are, as Kafka compares keys: `a` and `A` are two
-/// rows.
+/// characters.
 pub(super) fn type_name(
     dialect: Dialect,
     column: &NewColumn<'_>,
@@ -390,9 +414,7 @@ pub(super) fn type_name(
             (Kind::String, Mysql) if column.key => {
                 // All columns of a key share 3072 bytes, and a character can have four.
                 let length = (700 / texts.max(1)).min(255);
-                return Ok(format!(
-                    "VARCHAR({length}) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"
-                ));
+                return Ok(format!("VARCHAR({length}) CHARACTER SET utf8mb4"));
             }
             (Kind::String, Mysql) => "LONGTEXT CHARACTER SET utf8mb4",
             (Kind::String, _) => "TEXT",
@@ -608,7 +630,7 @@ mod tests {
         };
         let check = |dialect, expected: &str| {
             assert_eq!(
-                create_table(quoting(dialect), &table, &columns).as_deref(),
+                create_table(quoting(dialect), &table, &columns, "utf8mb4_bin").as_deref(),
                 Ok(expected)
             );
         };
@@ -635,7 +657,7 @@ mod tests {
                 is_epoch: false,
                 is_event: false,
             };
-            let added = add_column(quoting(Dialect::Sqlite), &table, &decimal);
+            let added = add_column(quoting(Dialect::Sqlite), &table, &decimal, "");
             assert_eq!(
                 added,
                 Ok(format!(r#"ALTER TABLE "t" ADD "a" {expected} NULL"#))
@@ -653,6 +675,7 @@ mod tests {
                 is_epoch: false,
                 is_event: false,
             },
+            "",
         );
         assert!(error.is_err_and(|error| error.to_string().contains("`a` has the type STRUCT")));
 
@@ -667,6 +690,7 @@ mod tests {
                 is_epoch: false,
                 is_event: false,
             },
+            "",
         );
         assert_eq!(
             added.as_deref(),

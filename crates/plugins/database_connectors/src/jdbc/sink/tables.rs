@@ -5,14 +5,14 @@ use crate::{
     database::{
         address::Dialect,
         cell::Cell,
-        driver::Database,
+        driver::{Database, Statement},
         names::{Quoting, TableName},
         table::Table,
     },
     jdbc::{
         evolution::Evolution,
         plan::{Coordinates, KeyMode, Reason, Row},
-        write::{NewColumn, NoType, Shape, add_column, create_table},
+        write::{KEY_COLLATION, NewColumn, NoType, Shape, add_column, create_table, key_collation},
     },
 };
 use connect_api::record::SinkRecord;
@@ -197,12 +197,23 @@ impl Task {
         };
 
         let quoting = self.settings.access.quoting;
+        let mut collations = Vec::new();
+        if quoting.dialect == Dialect::Mysql {
+            let query = Statement {
+                sql: KEY_COLLATION.to_owned(),
+                parameters: Vec::new(),
+            };
+            collations = database.query(&query).await?;
+        }
+        let collation = key_collation(&collations);
+
         let refused = |error: NoType| Failure::Settings(error.to_string());
         let statements = match &table {
-            None => vec![create_table(quoting, row.table, &columns).map_err(refused)?],
+            None => vec![create_table(quoting, row.table, &columns, &collation).map_err(refused)?],
             Some(table) => {
                 let missing = |column: &&NewColumn<'_>| table.column(column.name).is_none();
-                let add = |column| add_column(quoting, row.table, column).map_err(refused);
+                let add =
+                    |column| add_column(quoting, row.table, column, &collation).map_err(refused);
                 columns
                     .iter()
                     .filter(missing)

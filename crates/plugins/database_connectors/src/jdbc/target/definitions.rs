@@ -13,11 +13,6 @@ use crate::{
 use connect_api::table_sink::{TableLayout, TargetColumn};
 use table::source::short_name;
 
-/// Finds MariaDB's or MySQL's collation in which case and trailing spaces count, and the version.
-pub(super) const KEY_COLLATION: &str = "SELECT collation_name, VERSION() \
-    FROM information_schema.collations \
-    WHERE collation_name IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')";
-
 /// PostgreSQL cuts longer names off.
 const MAX_NAME_BYTES: usize = 63;
 const MYSQL_NAME_CHARACTERS: usize = 64;

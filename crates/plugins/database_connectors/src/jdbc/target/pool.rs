@@ -2,15 +2,18 @@
 
 use super::{
     Connection, Result, Round,
-    definitions::{self, Definitions, plain},
+    definitions::{Definitions, plain},
     mysql_session,
     options::Options,
     survey::Survey,
 };
-use crate::database::{
-    address::{Address, Dialect},
-    driver::{self, ErrorClass},
-    names::Quoting,
+use crate::{
+    database::{
+        address::{Address, Dialect},
+        driver::{self, ErrorClass},
+        names::Quoting,
+    },
+    jdbc::write,
 };
 use std::{
     collections::BTreeMap,
@@ -139,11 +142,9 @@ impl Pool {
         if dialect == Dialect::Mysql {
             connection.database.define(mysql_session::SETUP).await?;
             let found = connection
-                .query(plain(definitions::KEY_COLLATION.to_owned()))
+                .query(plain(write::KEY_COLLATION.to_owned()))
                 .await?;
-            connection.sql.key_collation = found
-                .first()
-                .map_or_else(|| "utf8mb4_bin".to_owned(), |row| row[0].to_string());
+            connection.sql.key_collation = write::key_collation(&found);
             connection.sql.is_mariadb = found
                 .iter()
                 .any(|row| row[1].to_string().contains("MariaDB"));
