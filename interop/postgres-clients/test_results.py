@@ -264,6 +264,8 @@ class Results(Case):
         # ksqlDB's dialect has narrower types, and must still find the row.
         rounded = "SELECT id, large IS NULL, small = 0, UNIX_TIMESTAMP(`AT`) % 1000 FROM exact"
         self.assertEqual(prompt(rounded, "--dialect=ksql")[0], [(1, True, True, 999)])
+        counted = ("status", "Values that are NULL in Connect's types: 1")
+        until(lambda: counted in dev().query("DESCRIBE exact EXTENDED"))
 
     def test_another_spelling_hides_no_value(self) -> None:
         topic("twins", [{"userId": 1}, {"userID": 2}])

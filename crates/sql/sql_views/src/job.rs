@@ -87,8 +87,8 @@ pub trait TopicEncoder: Send + Sync {
     /// Returns the record's key for the columns of a row's key.
     fn key(&self, key: &[Value]) -> Result<Vec<u8>, BoxError>;
 
-    /// Returns the record's value. A column that cannot hold its value is written as NULL, and
-    /// counted in `unfit`.
+    /// Returns the record's value. It counts in `unfit` the values that a reader may get as
+    /// NULL, because they are too large.
     fn value(&self, row: &[Value], unfit: &mut i64) -> Result<Vec<u8>, BoxError>;
 }
 

@@ -53,7 +53,7 @@ pub struct Report {
     /// Whether it has read events that still wait for the end of an epoch.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub owes_events: bool,
-    /// The values that it has written to the topic as NULL, because their type cannot hold them.
+    /// The values that it has written to the topic, and that are too large for Connect's types.
     pub unfit_values: i64,
     /// The rows that it has left out, because they were behind a watermark.
     pub late_rows: i64,

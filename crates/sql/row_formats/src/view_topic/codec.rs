@@ -99,10 +99,15 @@ impl PublicCodec {
         self.keys.write(&values.ok_or(Error::UnfitKey)?)
     }
 
-    /// Counts the columns in `unfit` that cannot hold their value, and writes them as NULL.
+    /// Counts the values in `unfit` that Connect's types cannot hold. They are NULL in a topic with
+    /// those types, and ksqlDB's dialect reads them as NULL from an exact one.
     pub fn value(&self, row: &[Value], unfit: &mut i64) -> Result<Vec<u8>, Error> {
         let writer = match &self.values {
             ValueWriter::Exact(encoder) => {
+                for column in &self.layout.values {
+                    *unfit += i64::from(column.overflows(row));
+                }
+
                 let mut bytes = Vec::new();
                 encoder.encode(
                     self.layout.values.iter().map(|it| it.value(row)),

@@ -189,6 +189,11 @@ impl PublicColumn {
         self.index.map_or(&ROW_EXISTS, |index| &row[index])
     }
 
+    /// Whether its value has a number that its field cannot hold.
+    pub(super) fn overflows(&self, row: &[Value]) -> bool {
+        overflows(self.value(row), &self.field.kind)
+    }
+
     /// Returns `None` if the column cannot hold its value.
     pub(super) fn read(&self, row: &[Value], zone: &Zone) -> Option<Datum> {
         match self.index {
@@ -231,11 +236,26 @@ fn convert(value: &Value, from: Type, to: &FieldKind, zone: &Zone) -> Option<Dat
     })
 }
 
+fn overflows(value: &Value, kind: &FieldKind) -> bool {
+    match (value, kind) {
+        (Value::Numeric(number), FieldKind::Decimal { precision, scale }) => {
+            is_too_large(number, *precision, *scale)
+        }
+        (Value::Array(items), FieldKind::Array(kind)) => items.iter().any(|it| overflows(it, kind)),
+        _ => false,
+    }
+}
+
 /// Rounds a number to a scale. Returns `None` if it has too many digits before the point.
 fn fit(number: &Decimal, precision: u32, scale: u32) -> Option<Decimal> {
-    let whole_digits = i64::try_from(number.precision()).ok()? - i64::from(number.scale());
-    if whole_digits > i64::from(precision) - i64::from(scale) && !number.is_zero() {
+    if is_too_large(number, precision, scale) {
         return None;
     }
     number.round(scale.cast_signed(), Rounding::HalfUp)
+}
+
+fn is_too_large(number: &Decimal, precision: u32, scale: u32) -> bool {
+    let digits = i64::try_from(number.precision()).unwrap_or(i64::MAX);
+    let whole_digits = digits.saturating_sub(number.scale().into());
+    whole_digits > i64::from(precision) - i64::from(scale) && !number.is_zero()
 }

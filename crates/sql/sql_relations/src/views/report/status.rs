@@ -65,7 +65,7 @@ pub struct ViewStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open_rejections: Option<OpenRejections>,
     pub written_events: i64,
-    /// The values that its topic has as NULL, because their type there cannot hold them.
+    /// The values that are too large for Connect's types, which ksqlDB's dialect reads too.
     pub(crate) unfit_values: i64,
     /// Whether its upserts have followed their topic into further partitions.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -105,7 +105,7 @@ impl ViewStatus {
             ("Unreadable records", self.skipped_records),
             ("Rejected rows", self.open_rejected_rows()),
             ("Written events", self.written_events),
-            ("Values that are NULL in the topic", self.unfit_values),
+            ("Values that are NULL in Connect's types", self.unfit_values),
         ] {
             lines.extend((count > 0).then(|| format!("{name}: {count}")));
         }
