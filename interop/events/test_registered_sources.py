@@ -318,3 +318,10 @@ def test_a_view_looks_up_by_javas_integers(movies):
 
     as_json = "CREATE SOURCE as_json (id int PRIMARY KEY) FROM KAFKA (topic = 'movies')"
     assert "key_format = 'kafka'" in with_warnings(movies, as_json)[1]
+
+
+def test_a_schema_without_fields_gives_no_source(dev, registry):
+    send(dev, "bare_text", AvroSerializer(registry, '"string"')("ada", context("bare_text")))
+    with pytest.raises(psycopg.Error, match=r"(?s)has no fields.*rowvalue from topics.bare_text"):
+        dev.query("CREATE SOURCE bare_text FROM KAFKA (topic = 'bare_text')")
+    assert dev.query("SELECT rowvalue FROM topics.bare_text") == [("ada",)]

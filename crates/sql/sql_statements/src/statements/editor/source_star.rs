@@ -77,6 +77,14 @@ impl Editor<'_> {
         }
 
         if shape.columns.is_empty() {
+            if shape.format.is_registered() {
+                let message = format!("the schema of the topic {topic} has no fields");
+                let hint = format!(
+                    "Select rowvalue from topics.{} to read its values.",
+                    quote_identifier(topic)
+                );
+                return Err(unsupported(message).with_hint(hint));
+            }
             if shape.format != RecordFormat::Text {
                 let message = format!(
                     "the topic {topic} has neither a schema nor JSON objects to take columns from"
