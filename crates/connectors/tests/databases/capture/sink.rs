@@ -107,6 +107,33 @@ async fn a_table_that_the_sink_creates_stays_equal_in_postgres() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL and MariaDB; run by cargo xtask interop databases"]
+async fn arrays_of_decimals_and_times_stay_readable_in_json() {
+    let source = database(Which::Postgres).await;
+    let target = database(Which::Mariadb).await;
+    source
+        .run(
+            "CREATE TABLE t (id int PRIMARY KEY, n numeric[], d date[], ts timestamp[]);
+             INSERT INTO t VALUES (1, '{1.5,NULL}', '{2024-02-29}', '{2024-02-29 13:14:15}')",
+        )
+        .await;
+
+    let mut capture = Capture::new(&settings(&source, &[])).await;
+    let records = capture.until(|it| line(it).starts_with("t r 1")).await;
+    let more = [
+        ("primary.key.mode", "record_key"),
+        ("schema.evolution", "basic"),
+    ];
+    let mut sink = sink(&sink_settings(&target, DEBEZIUM, &more));
+    write(&mut *sink, &records).await;
+
+    assert_eq!(
+        target.rows("SELECT n, d, ts FROM shop_public_t").await,
+        [r#"["1.5",null]|["2024-02-29"]|["2024-02-29 13:14:15"]"#]
+    );
+}
+
 #[tokio::test]
 async fn each_class_takes_events_without_schemas() {
     let event = |operation: &str, id: i32, name: &str| {

@@ -8,7 +8,7 @@ mod read;
 mod tests;
 
 pub(crate) use super::zone::Zone;
-pub(crate) use fit::{array_text, fit, fit_epoch, keep_digits};
+pub(crate) use fit::{array_text, fit, fit_epoch, items, keep_digits};
 use java::calendar::date_from_days;
 use jiff::{civil, fmt::temporal::Pieces};
 pub(crate) use read::{Granularity, to_value};

@@ -5,7 +5,7 @@ use crate::{
     cdc::{Operation, parse_iso_timestamp},
     database::{
         address::Dialect,
-        cell::{Cell, DAY, Zone, array_text, fit, parse_time},
+        cell::{Cell, DAY, Zone, array_text, fit, items, parse_time},
         column::{Column, Kind},
         table::Table,
     },
@@ -102,6 +102,7 @@ pub(crate) fn meaning(field: View<'_>, column: &Column, target: Target<'_>) -> O
                 };
                 Cell::Text(array_text(field, column, &element).ok()?.into())
             }
+            (_, Value::Array(_), Kind::Json | Kind::String) => json_array(field, target)?,
             (_, Value::Map(entries), Kind::Other(kind))
                 if kind.ends_with("hstore") && field.schema.is_some() =>
             {
@@ -205,6 +206,35 @@ pub(crate) fn meaning(field: View<'_>, column: &Column, target: Target<'_>) -> O
             _ => return None,
         },
     )
+}
+
+/// Writes the decimals or times of an array as texts in JSON. Their plain forms, such as a count of
+/// days, mean nothing without the schema. Returns `None` for other elements.
+fn json_array(array: View<'_>, target: Target<'_>) -> Option<Cell> {
+    let kind = match semantic_type(items(array).next()?.schema?)? {
+        "data.VariableScaleDecimal" => Kind::String,
+        "time.Date" => Kind::Date,
+        "time.Time" | "time.MicroTime" | "time.NanoTime" => Kind::Time,
+        "time.Timestamp" | "time.MicroTimestamp" | "time.NanoTimestamp" => {
+            Kind::Timestamp { zoned: false }
+        }
+        _ => return None,
+    };
+    let element = Column {
+        name: String::new(),
+        kind,
+        optional: true,
+    };
+
+    let mut texts = Vec::new();
+    for item in items(array) {
+        let cell =
+            meaning(item, &element, target).or_else(|| fit(item, &element, target.zone).ok())?;
+        texts.push((cell != Cell::Null).then(|| cell.to_string()));
+    }
+    Some(Cell::Text(
+        serde_json::Value::from(texts).to_string().into(),
+    ))
 }
 
 /// Returns the type of a new column for one of Debezium's types, if its plain type would lose the

@@ -288,7 +288,7 @@ pub(crate) fn array_text(
     ))
 }
 
-fn items(array: View<'_>) -> impl Iterator<Item = View<'_>> {
+pub(crate) fn items(array: View<'_>) -> impl Iterator<Item = View<'_>> {
     let schema = match array.schema.map(|schema| schema.kind()) {
         Some(SchemaKind::Array(items)) => Some(items),
         _ => None,
