@@ -1,6 +1,6 @@
 //! A column that the settings exclude or mask reaches no event.
 
-use super::{Capture, Which, database, lines, on_each_server, settings};
+use super::{Capture, Which, database, line, lines, on_each_server, settings};
 use connect::record::SourceOffsets;
 
 const PEOPLE: &str = "CREATE TABLE p (id varchar(9) PRIMARY KEY, ssn varchar(20), card bigint); \
@@ -94,3 +94,40 @@ async fn a_rename_between_two_tasks_is_noticed_although_the_rule_still_matches(w
     capture.until_line("p c b,1").await;
 }
 on_each_server!(a_rename_between_two_tasks_is_noticed_although_the_rule_still_matches);
+
+/// The rule still matches after these migrations, and the table has as many hidden columns.
+async fn a_secret_stays_hidden_if_another_column_takes_its_name(which: Which) {
+    const RENAME: &str = "ALTER TABLE p RENAME COLUMN ssn TO tax; ALTER TABLE p ADD ssn varchar(20); \
+         UPDATE p SET card = 1";
+    for is_running in [true, false] {
+        let database = database(which).await;
+        database.run(PEOPLE).await;
+        let old = settings(&database, &[("column.exclude.list", "NS.p.ssn")]);
+        let mut capture = Capture::new(&old).await;
+        capture.until_line("p r a,4111").await;
+
+        // A new column is no rename.
+        database
+            .run("ALTER TABLE p ADD note varchar(9) DEFAULT 'n'; UPDATE p SET card = 2")
+            .await;
+        capture.until(|it| line(it).starts_with("p u")).await;
+
+        if is_running {
+            database.run(RENAME).await;
+        } else {
+            let offsets = std::mem::take(&mut capture.offsets);
+            drop(capture);
+            database.run(RENAME).await;
+            capture = Capture::start(&old, &offsets).await;
+        }
+        let error = capture.failure().await;
+        assert!(error.to_string().contains("hide both"), "{error}");
+        assert!(!format!("{:?}", capture.ahead).contains("secret"));
+
+        let both = settings(&database, &[("column.exclude.list", "NS.p.(ssn|tax)")]);
+        capture = Capture::start(&both, &capture.offsets).await;
+        let records = capture.until(|it| line(it).ends_with("a,1,n")).await;
+        assert!(!format!("{records:?}").contains("secret"));
+    }
+}
+on_each_server!(a_secret_stays_hidden_if_another_column_takes_its_name);

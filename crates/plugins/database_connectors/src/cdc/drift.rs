@@ -71,7 +71,7 @@ pub(super) async fn note_cascades(database: &mut dyn Database, settings: &Settin
 }
 
 /// A server that answers the connector's other queries may still refuse these.
-fn unless_refused<T>(result: Result<T>, settings: &Settings) -> Result<Option<T>> {
+pub(super) fn unless_refused<T>(result: Result<T>, settings: &Settings) -> Result<Option<T>> {
     match result {
         Err(error) if !error.is_retriable() => {
             settings

@@ -3,23 +3,30 @@
 //! These settings name columns, so they miss one that is misspelled or renamed. Hence each of their
 //! patterns must match when the task connects, and no hidden column may give way to a similar one
 //! afterwards. For a rename between two connections, the offset has a [`Census`].
+//!
+//! Names cannot show a rename after which another column takes the old name. MySQL's log has the
+//! statement for that, and in PostgreSQL's catalog a column keeps its number.
 
 mod census;
 
 use super::{
-    database,
+    database::{self, Database},
+    drift::unless_refused,
     field::Kind,
+    flavor::Flavor,
     mask::Mask,
     names::{Patterns, TableId},
     settings::Settings,
     table::{Column, Description},
 };
-use census::{Census, Counts};
+use census::{Census, Counts, NumberedColumns};
 use connect_api::{Error, Result, record::Document};
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
+
+const IF_MEANT: &str = "If it may be shown, set errors.missing.hidden.fields=ignore";
 
 #[derive(Debug, Default)]
 pub(super) struct KnownColumns(Mutex<Known>);
@@ -47,8 +54,19 @@ pub(super) fn restore(offset: Option<&Document>, settings: &Settings) {
 }
 
 fn is_hidden(id: &TableId, column: &Column, settings: &Settings) -> bool {
-    let name = format!("{id}.{}", column.name);
-    !settings.columns.allows(&name) || rules(settings).any(|(_, it)| it.matches(&name))
+    !is_shown(&format!("{id}.{}", column.name), settings)
+}
+
+fn is_shown(name: &str, settings: &Settings) -> bool {
+    settings.columns.allows(name) && !has_rule(name, settings)
+}
+
+fn has_rule(name: &str, settings: &Settings) -> bool {
+    rules(settings).any(|(_, it)| it.matches(name))
+}
+
+fn is_checked(settings: &Settings) -> bool {
+    !settings.ignores_missing_columns && rules(settings).next().is_some()
 }
 
 fn is_text(column: &Column) -> bool {
@@ -78,7 +96,7 @@ fn rules(settings: &Settings) -> impl Iterator<Item = (&'static str, &Patterns)>
 /// Fails if a pattern matches no column of a captured table, or a hidden column may have been
 /// renamed since the last connection.
 pub(super) async fn check_rules(settings: &Arc<Settings>) -> Result<()> {
-    if settings.ignores_missing_columns || rules(settings).next().is_none() {
+    if !is_checked(settings) {
         return Ok(());
     }
 
@@ -103,6 +121,11 @@ pub(super) async fn check_rules(settings: &Arc<Settings>) -> Result<()> {
         }
     }
 
+    check_counts(tables, settings)?;
+    check_column_numbers(&mut *database, None, settings).await
+}
+
+fn check_counts(tables: HashMap<TableId, Vec<Column>>, settings: &Settings) -> Result<()> {
     let mut known = settings.known_columns.lock();
     let counts = Vec::from_iter(
         tables
@@ -125,9 +148,85 @@ pub(super) async fn check_rules(settings: &Arc<Settings>) -> Result<()> {
     Ok(())
 }
 
+/// Whether a table of PostgreSQL with this object id has had hidden columns.
+pub(super) fn has_hidden_columns(oid: u32, settings: &Settings) -> bool {
+    settings.known_columns.lock().census.numbers(oid).is_some()
+}
+
+/// Fails if a column of PostgreSQL that was hidden is now shown, because it or its table was renamed.
+/// It looks at `only` one table, or at all.
+pub(super) async fn check_column_numbers(
+    database: &mut dyn Database,
+    only: Option<&TableId>,
+    settings: &Settings,
+) -> Result<()> {
+    if settings.flavor != Flavor::Postgres || !settings.follows_log() || !is_checked(settings) {
+        return Ok(());
+    }
+    let shapes = unless_refused(database.shapes(only).await, settings)?.unwrap_or_default();
+
+    let mut known = settings.known_columns.lock();
+    let mut tables = Vec::new();
+    for shape in &shapes {
+        let Some(relation) = &shape.relation else {
+            continue;
+        };
+
+        let id = shape.id();
+        let earlier = known.census.numbers(relation.oid);
+        let mut hidden = NumberedColumns::new();
+        for column in &shape.columns {
+            let new = &column.name;
+            let name = format!("{id}.{new}");
+            if has_rule(&name, settings) {
+                hidden.insert(column.identity.clone(), new.clone());
+            } else if let Some(old) = earlier.and_then(|it| it.get(&column.identity))
+                && is_shown(&name, settings)
+            {
+                let problem = if old == new {
+                    format!("`{name}` was hidden before its table was renamed; hide both names")
+                } else {
+                    rename_problem(&id, old, new)
+                };
+                return Err(Error::new(format!("{problem}. {IF_MEANT}")).without_restart());
+            }
+        }
+        tables.push((relation.oid, hidden));
+    }
+
+    known.census.note_numbers(tables);
+    Ok(())
+}
+
+/// Returns what is wrong if a statement of MySQL gives a hidden column a name that is shown. It
+/// takes the old and the new names, of which that of a dropped column is empty.
+pub(super) fn revealing_rename(
+    id: &TableId,
+    renamed: &[(String, String)],
+    settings: &Settings,
+) -> Option<String> {
+    let reveals = |(old, new): &&(String, String)| {
+        !new.is_empty()
+            && has_rule(&format!("{id}.{old}"), settings)
+            && is_shown(&format!("{id}.{new}"), settings)
+    };
+    let (old, new) = renamed
+        .iter()
+        .find(reveals)
+        .filter(|_| is_checked(settings))?;
+    Some(format!("{}. {IF_MEANT}", rename_problem(id, old, new)))
+}
+
+fn rename_problem(id: &TableId, old: &str, new: &str) -> String {
+    format!(
+        "the hidden column `{old}` of `{id}` was renamed to `{new}`; hide both with \
+         `{id}.({old}|{new})`"
+    )
+}
+
 /// Fails if a table may have a hidden column under another name.
 pub(super) fn check_table(description: &Description, settings: &Settings) -> Result<()> {
-    if settings.ignores_missing_columns || rules(settings).next().is_none() {
+    if !is_checked(settings) {
         return Ok(());
     }
 

@@ -206,6 +206,7 @@ impl Reader {
             }
             drift::note_cascades(&mut *self.database, &self.settings).await?;
             drift::note_migrations(&mut *self.database, &self.settings).await?;
+            hiding::check_column_numbers(&mut *self.database, None, &self.settings).await?;
             self.review_at =
                 Instant::now() + REVIEW_INTERVAL.max(began.elapsed() * REVIEW_PAUSE_FACTOR);
         }
@@ -386,8 +387,13 @@ impl Reader {
                 {
                     self.settings.report.note_moved_rows(&description.id);
                 }
-                self.tables
-                    .insert(number, Table::new(*description, &self.settings)?);
+
+                let table = Table::new(*description, &self.settings)?;
+                if hiding::has_hidden_columns(number, &self.settings) {
+                    hiding::check_column_numbers(database, Some(table.id()), &self.settings)
+                        .await?;
+                }
+                self.tables.insert(number, table);
             }
             Entry::Begin => self.events.begin(database),
             Entry::Commit => self.events.commit(database),

@@ -1,5 +1,6 @@
 //! Pure: how many columns of each table are hidden and shown, in a form that is small enough for an
-//! offset. A renamed secret makes the first number fall and the second one rise.
+//! offset. A renamed secret makes the first number fall and the second one rise. Of PostgreSQL,
+//! it also has the numbers by which the catalog knows the hidden columns.
 
 use crate::cdc::{
     names::TableId,
@@ -23,17 +24,26 @@ impl Counts {
     }
 }
 
+/// The names of columns by their numbers.
+pub(super) type NumberedColumns = BTreeMap<String, String>;
+
 #[derive(Debug, Default)]
 pub(super) struct Census {
     /// The hash of the settings that hide columns. Under other ones, the numbers say nothing.
     rules: u64,
     /// By the hashes of the tables that have hidden columns.
     tables: BTreeMap<u64, Counts>,
+    /// The hidden columns of PostgreSQL, by the object ids of their tables.
+    numbers: BTreeMap<u32, NumberedColumns>,
     /// All of that in JSON, once the task has looked at a table.
     text: Option<String>,
 }
 
-type Stored = (u64, BTreeMap<u64, [(u16, u16); 2]>);
+type Stored = (
+    u64,
+    BTreeMap<u64, [(u16, u16); 2]>,
+    BTreeMap<u32, NumberedColumns>,
+);
 
 impl Census {
     pub(super) fn new(settings: &Settings, offset: Option<&Document>) -> Self {
@@ -44,9 +54,8 @@ impl Census {
         let stored: Option<Stored> = offset
             .and_then(|offset| offset.get(KEY)?.as_str())
             .and_then(|text| serde_json::from_str(text).ok());
-        let tables = stored
-            .filter(|(stored_rules, _)| *stored_rules == rules)
-            .map(|(_, tables)| tables)
+        let (_, tables, numbers) = stored
+            .filter(|(stored_rules, ..)| *stored_rules == rules)
             .unwrap_or_default();
 
         Self {
@@ -55,6 +64,7 @@ impl Census {
                 .into_iter()
                 .map(|(id, it)| (id, Counts(it)))
                 .collect(),
+            numbers,
             text: None,
         }
     }
@@ -82,10 +92,35 @@ impl Census {
         }
 
         if has_changed {
-            let listed = self.tables.iter().take(MAX_LISTED);
-            let stored: Stored = (self.rules, listed.map(|(id, it)| (*id, it.0)).collect());
-            self.text = serde_json::to_string(&stored).ok();
+            self.write_text();
         }
+    }
+
+    pub(super) fn numbers(&self, oid: u32) -> Option<&NumberedColumns> {
+        self.numbers.get(&oid)
+    }
+
+    pub(super) fn note_numbers(&mut self, tables: Vec<(u32, NumberedColumns)>) {
+        for (oid, hidden) in tables {
+            if hidden.is_empty() {
+                self.numbers.remove(&oid);
+            } else {
+                self.numbers.insert(oid, hidden);
+            }
+        }
+        self.write_text();
+    }
+
+    fn write_text(&mut self) {
+        let tables = self.tables.iter().take(MAX_LISTED);
+        // Dropped tables stay in the list, so the newest ones count.
+        let numbers = self.numbers.iter().rev().take(MAX_LISTED);
+        let stored: Stored = (
+            self.rules,
+            tables.map(|(id, it)| (*id, it.0)).collect(),
+            numbers.map(|(oid, it)| (*oid, it.clone())).collect(),
+        );
+        self.text = serde_json::to_string(&stored).ok();
     }
 
     pub(super) fn store(&self, offset: &mut Document) {

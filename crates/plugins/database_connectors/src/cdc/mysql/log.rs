@@ -7,6 +7,7 @@ use super::{
     super::{
         cascades,
         database::{Change, Entry, Operation},
+        hiding::revealing_rename,
         names::TableId,
         settings::{OnFailure, Settings},
         table::{Column, Description},
@@ -492,6 +493,13 @@ impl Log {
                 } else {
                     self.settings.captures(&table)
                 };
+                if is_captured {
+                    let renamed = alteration(table.clone(), &database, &sql).renamed;
+                    if let Some(problem) = revealing_rename(&table, &renamed, &self.settings) {
+                        return Some(Err(problem));
+                    }
+                }
+
                 for moved in moved_tables(&database, &sql) {
                     if moved.name.is_empty()
                         && is_captured
