@@ -81,6 +81,24 @@ test("a JSON Schema is registered, and checks what is written", async () => {
   await seen("9007199254740993");
 });
 
+test("the template of an Avro schema with logical types can be written", async () => {
+  const types = [
+    { type: "bytes", logicalType: "decimal", precision: 9, scale: 2 },
+    { type: "string", logicalType: "uuid" },
+    { type: "int", logicalType: "date" },
+    { type: "fixed", name: "Pair", size: 2 },
+    ["null", "Payment"],
+  ];
+  const fields = types.map((type, index) => ({ name: `field${index}`, type }));
+  await register("payments", "AVRO", JSON.stringify({ type: "record", name: "Payment", fields }));
+
+  await visit("topics/payments");
+  await seen("No records");
+  await press("Produce record");
+  await confirm("Produce");
+  await seen('{"field0":0.00,');
+});
+
 test("a share group lags by its unfinished records, and is reset", async () => {
   await run("topic create jobs");
   await run("config set group workers share.auto.offset.reset=earliest");
@@ -95,7 +113,7 @@ test("a share group lags by its unfinished records, and is reset", async () => {
 
   await visit("groups/workers");
   await figure("Lag", 3);
-  await figure("State", "Empty");
+  await figure("Share group", "Empty");
   await press("Reset offsets");
   await dialog.getByLabel("Move to").selectOption("earliest");
   await seen("Reads 2 again", dialog);
@@ -114,7 +132,7 @@ test("a streams group shows its member and its lag", async () => {
   });
   const { group } = await eventually("the query has read all records", async () => {
     const groups = JSON.parse(await run("group list -o json"));
-    return groups.find(({ type, lag }) => type === "streams" && lag === 0);
+    return groups.find(({ type, lag }) => type === "Streams" && lag === 0);
   });
 
   await visit(`groups/${group}?tab=members`);

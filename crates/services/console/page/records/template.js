@@ -2,6 +2,7 @@
 
 /** @type {Record<string, unknown>} */
 const PRIMITIVES = { boolean: false, int: 0, long: 0, float: 0, double: 0, string: "", bytes: "" };
+const NIL_UUID = "00000000-0000-0000-0000-000000000000";
 
 /** @param {any} schema Parsed JSON. @param {Map<string, unknown>} [named] The values of the types so far. @returns {unknown} */
 export function templateOf(schema, named = new Map()) {
@@ -20,6 +21,9 @@ const shortName = (name) => name.slice(name.lastIndexOf(".") + 1);
 /** @param {any} schema @param {Map<string, unknown>} named */
 function complexTemplate(schema, named) {
   const member = (/** @type {any} */ field) => [field.name, templateOf(field.type, named)];
+  if (schema.logicalType === "decimal") return 0;
+  if (schema.logicalType === "uuid") return NIL_UUID;
+
   switch (schema.type) {
     case "record":
       return Object.fromEntries(schema.fields.map(member));
@@ -30,7 +34,7 @@ function complexTemplate(schema, named) {
     case "map":
       return {};
     case "fixed":
-      return "";
+      return "0".repeat(schema.size);
     default:
       return templateOf(schema.type, named);
   }
