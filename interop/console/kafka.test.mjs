@@ -49,6 +49,12 @@ test("a lag and a reset cover the partitions without a commit", async () => {
   await figure("Lag", unread);
   await seen("all records of 2 partitions without a commit");
   await ui.look("uncommitted");
+  await page.setViewportSize({ width: 360, height: 900 });
+  for (const name of ["Committed", "Lag"]) {
+    const { x, width } = await page.getByRole("columnheader", { name }).boundingBox();
+    assert.ok(x + width <= 360, `a phone shows the column ${name}`);
+  }
+  await page.setViewportSize({ width: 1280, height: 900 });
   await visit("groups");
   await figure("Total lag", unread);
   await figure("Groups", 1);
@@ -79,8 +85,11 @@ test("a lag and a reset cover the partitions without a commit", async () => {
 
 test("a group is not caught up while records with a future timestamp wait", async () => {
   await run("topic create ahead");
-  const record = { timestamp: String(Date.now() + DAY), value: { format: "text", text: "soon" } };
-  await api.send("POST", "api/topics/ahead/import", [record, record]);
+  const record = {
+    timestamp: String(Date.now() + 30 * 60_000),
+    value: { format: "text", text: "soon" },
+  };
+  await api.send("POST", "api/topics/ahead/records", record);
   await run("group reset early --topic ahead --to-earliest --execute");
   await visit("groups/early");
   await figure("Lag", read("ahead").length);

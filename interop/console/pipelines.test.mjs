@@ -73,7 +73,7 @@ test("the first chart of a file has its sums, and every category", async () => {
   await ui.visit("topics");
   await load("january.csv", csv("shop,amount", ["Bern,40", "Bern,25", "Lyon,300"]));
   await drawn("sum_amount", { Lyon: 300, Bern: 40 + 25 });
-  await page.getByRole("heading", { name: "sum_amount by shop", exact: true }).waitFor();
+  await page.getByPlaceholder("sum_amount by shop", { exact: true }).waitFor();
 
   const counts = Array.from({ length: 30 }, (_, index) => 30 - index);
   const rows = counts.map((count) => `item ${count},1.5,${count},${count * 3}`);

@@ -18,6 +18,7 @@ export function groupLink(id, [owner, ...others] = []) {
 /** Says when a group will have caught up, or why it will not. @param {Pace} pace */
 export function outlook({ lag, lagMs, rate, trend, catchUpMs }) {
   if (lag === null) return UNKNOWN;
+  if (lag < 0) return "Beyond the end";
   if (lag === 0 || lagMs === 0) return "Caught up";
   // Consumers commit every few seconds, so even a fast one has some lag.
   if (lagMs !== null && lagMs < 10_000 && rate) return "Keeping up";

@@ -21,7 +21,7 @@ const POSITIONS = [
   { title: "Topic", value: ({ topic }) => topic, cell: ({ topic }) => link(["topics", topic]) },
   numberColumn("Partition", ({ partition }) => partition, String),
   {
-    title: "Committed offset",
+    title: "Committed",
     value: ({ offset }) => offset,
     cell: ({ topic, partition, offset }) =>
       offset === null
@@ -29,7 +29,7 @@ const POSITIONS = [
         : link(["topics", topic], { from: "offset", at: offset, partition }, offset),
     kind: "number",
   },
-  { title: "Log end offset", value: ({ end }) => end, kind: "number" },
+  { title: "Log end offset", value: ({ end }) => end, kind: "number minor" },
   numberColumn("Lag", ({ lag }) => lag),
   numberColumn("Behind by", ({ lagMs }) => lagMs, duration, "minor"),
   { title: "Client", value: ({ owners }) => owners.join(", ") || null, kind: "minor wraps" },
@@ -145,7 +145,10 @@ export function groupView({ names: [id], query, signal }) {
 function caveats(partitions) {
   const deleted = partitions.reduce((sum, it) => sum + (it.deleted ?? 0), 0);
   const uncommitted = partitions.filter(({ offset, lag }) => offset === null && lag);
+  const beyond = partitions.filter(({ lag }) => (lag ?? 0) < 0);
   const texts = [
+    beyond.length > 0 &&
+      `The committed offset is beyond the end of the log in ${counted(beyond.length, "partition")}, so the group will skip records or reset itself there.`,
     deleted > 0 &&
       `The lag includes ${counted(deleted, "record")} that the topic no longer has, so the group will never read them.`,
     uncommitted.length > 0 &&
