@@ -4,13 +4,13 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { GREEN, advice, openSite, ownSite, timeUntil } from "./health-views.mjs";
 import {
   Client,
+  commitOffset,
   eventually,
   freePort,
   mainstem,
@@ -72,21 +72,6 @@ function sink(name, config = {}) {
   });
 }
 
-/** Sends OffsetCommit v2 for partition 0, because the commands refuse an offset outside the log. */
-async function commit(group, topic, offset) {
-  const int = (bytes, value) => Buffer.from(value.toString(16).padStart(2 * bytes, "0"), "hex");
-  const string = (value) => [int(2, value.length), Buffer.from(value)];
-  const header = [int(2, 8), int(2, 2), int(4, 1), string("test")];
-  const member = [string(group), Buffer.alloc(4, 255), string(""), Buffer.alloc(8, 255)];
-  const offsets = [int(4, 1), string(topic), int(4, 1), int(4, 0), int(8, offset), string("")];
-  const request = Buffer.concat([header, member, offsets].flat(2));
-  const socket = connect(Number(dev.kafka.split(":")[1]), "127.0.0.1");
-  socket.write(Buffer.concat([int(4, request.length), request]));
-  const [response] = await once(socket, "data");
-  socket.destroy();
-  assert.equal(response.readInt16BE(response.length - 2), 0);
-}
-
 function deleteRecords(topic, offset) {
   const file = join(scratch, "delete.json");
   writeFileSync(
@@ -131,7 +116,7 @@ for (const [name, cause, prepare, rest] of [
   [
     "ahead",
     "beyond the end",
-    () => commit("ahead", "ahead", 500).then(() => alerts("OffsetIsBeyondTheEnd")),
+    () => commitOffset(dev.kafka, "ahead", "ahead", 500).then(() => alerts("OffsetIsBeyondTheEnd")),
     "a\nb\nc\n",
   ],
 ]) {

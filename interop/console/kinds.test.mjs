@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, afterEach, before, test } from "node:test";
 import { openBrowser } from "./browser.mjs";
-import { Client, eventually, mainstem, start, startDev } from "./platform.mjs";
+import { Client, commitOffset, eventually, mainstem, start, startDev } from "./platform.mjs";
 
 let dev, api, ui, page, dialog, visit, seen, press, confirm, figure;
 
@@ -171,4 +171,14 @@ test("a topic that a member reads has lag before its first commit", async (conte
       (await (await fetch(`http://${dev.admin}/metrics`)).text()).includes(metric),
     );
   }
+});
+
+test("a group that has committed beyond the end says so", async () => {
+  await run("topic create short");
+  write("short", ["a"]);
+  await commitOffset(dev.kafka, "beyond", "short", 21);
+  await visit("groups/beyond");
+  await figure("Lag", 1 - 21);
+  await figure("Catches up", "Beyond the end");
+  await seen("beyond the end of the log in 1 partition");
 });

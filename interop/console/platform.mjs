@@ -99,6 +99,24 @@ export async function freePort() {
   return port;
 }
 
+/**
+ * Sends OffsetCommit v2 for partition 0, because the commands refuse an offset outside the log.
+ * @param {string} broker @param {string} group @param {string} topic @param {number} offset
+ */
+export async function commitOffset(broker, group, topic, offset) {
+  const int = (bytes, value) => Buffer.from(value.toString(16).padStart(2 * bytes, "0"), "hex");
+  const string = (value) => [int(2, value.length), Buffer.from(value)];
+  const header = [int(2, 8), int(2, 2), int(4, 1), string("test")];
+  const member = [string(group), Buffer.alloc(4, 255), string(""), Buffer.alloc(8, 255)];
+  const offsets = [int(4, 1), string(topic), int(4, 1), int(4, 0), int(8, offset), string("")];
+  const request = Buffer.concat([header, member, offsets].flat(2));
+  const socket = connect(Number(broker.split(":")[1]), "127.0.0.1");
+  socket.write(Buffer.concat([int(4, request.length), request]));
+  const [response] = await once(socket, "data");
+  socket.destroy();
+  assert.equal(response.readInt16BE(response.length - 2), 0);
+}
+
 class Fatal extends Error {}
 
 /** Returns the first result that is truthy. @template T @param {string} what @param {() => T | Promise<T>} look */
