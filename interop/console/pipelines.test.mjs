@@ -187,9 +187,13 @@ test("Cancel stops a load, which writes nothing", async () => {
   await ui.seen(/passages gets 2 columns/);
 
   const loading = page.waitForResponse(/uploads\/.*\/load/);
-  await ui.press("Load", ui.dialog);
-  await ui.seen(/^Reading/, ui.dialog);
-  await ui.press("Cancel", ui.dialog);
+  // The page presses both buttons, because a round trip to this process may outlast the load.
+  await ui.dialog.evaluate((dialog) => {
+    const buttons = [...dialog.querySelectorAll("button")];
+    const press = (name) => buttons.find((button) => button.textContent === name).click();
+    press("Load");
+    setTimeout(() => press("Cancel"), 100);
+  });
   await loading;
   await ui.seen("The load was cancelled, and nothing was written.");
   assert.doesNotMatch(JSON.stringify(await api.get("sql/relations")), /passages/);
@@ -201,13 +205,13 @@ test("a statement shows that it runs, and writes nothing when it is stopped", as
   await ui.visit("sql");
   await run("SELECT 1;");
   await ui.seen("Complete.");
-  await run("INSERT INTO slow SELECT 1 FROM pg_sleep(2);");
+  await run("INSERT INTO slow SELECT 1 FROM pg_sleep(6);");
   await ui.seen("Running.");
   assert.equal(await page.getByText("Complete.").count(), 0);
 
   await page.keyboard.press("Escape");
   await ui.seen(/^Stopped. Nothing was written/);
-  await sql("SELECT pg_sleep(2.5)");
+  await sql("SELECT pg_sleep(6.5)");
   assert.equal(await number("SELECT count(*) FROM slow"), 0);
   ui.assertQuiet(/ERR_ABORTED/);
 });
