@@ -18,7 +18,7 @@ from sinks import DurableDev, Record
 from targets import MariaDb, Postgres, Target
 
 from suitekit.processes import CommandError, kill
-from suitekit.servers import MAINSTEM, start_postgres
+from suitekit.servers import MAINSTEM, folder, start_postgres
 from suitekit.waiting import eventually, until, until_matches
 from suitekit.web import fetch
 
@@ -84,7 +84,8 @@ def notes(rows: list[Record]) -> Notes:
 
 class Pipeline:
     def __init__(self, origin: Database, copy: Database, table: str, files: Path) -> None:
-        self.dev = DurableDev()
+        self.log = folder() / "log"
+        self.dev = DurableDev(log=self.log)
         self.origin, self.copy, self.table, self.files = origin, copy, table, files
         self.topic = f"shop.{origin.schema}.{table}"
         self.search = os.environ["OPENSEARCH_URL"]
@@ -160,7 +161,9 @@ class Pipeline:
         return fetch(f"{self.dev.addresses['connect']}/connectors/capture/status")
 
     def check_secrecy(self) -> None:
-        assert SECRET not in str([self.copied(), self.indexed(), self.status()])
+        log = self.log.read_text()
+        assert "capture" in log
+        assert SECRET not in str([self.copied(), self.indexed(), self.status(), log])
         stored = [it for home in (self.files, self.dev.data) for it in home.rglob("*")]
         assert not [it for it in stored if it.is_file() and SECRET.encode() in it.read_bytes()]
 
@@ -206,10 +209,11 @@ def test_targets_stay_equal_until_a_truncation_stops_the_capture(pipeline: Pipel
     pipeline.check_secrecy()
 
 
-def test_a_renamed_secret_column_stops_the_capture(pipeline: Pipeline) -> None:
+@pytest.mark.parametrize("successor", ["", "ALTER TABLE {} ADD card text"], ids=["gone", "reused"])
+def test_a_renamed_secret_column_stops_the_capture(pipeline: Pipeline, successor: str) -> None:
     run, table = pipeline.origin.server.query, pipeline.table
-    run(f"ALTER TABLE {table} RENAME COLUMN card TO pan")
-    run(f"INSERT INTO {table} VALUES (3, 'c', '{SECRET}')")
+    run(f"ALTER TABLE {table} RENAME COLUMN card TO pan; {successor.format(table)}")
+    run(f"INSERT INTO {table} (id, pan) VALUES (3, '{SECRET}')")
     until_matches(pipeline.status, "FAILED")
     assert "card" in pipeline.status()
 

@@ -1,6 +1,7 @@
 """Starts Mainstem and PostgreSQL. All of them end with this process at the latest."""
 
 import atexit
+import contextlib
 import json
 import os
 import shutil
@@ -75,10 +76,12 @@ class Server:
 
 
 def launch_dev(
-    *options: object, binary: str = MAINSTEM
+    *options: object, binary: str = MAINSTEM, log: Path | None = None
 ) -> tuple[subprocess.Popen[str], dict[str, Any]]:
     """Starts `mainstem dev` on free ports, and returns it with the addresses that it prints."""
-    process = start(binary, "dev", "--json", "--free-ports", *options, stdout=subprocess.PIPE)
+    command = [binary, "dev", "--json", "--free-ports", *options]
+    with log.open("a") if log else contextlib.nullcontext() as errors:
+        process = start(*command, stdout=subprocess.PIPE, stderr=errors)
     return process, json.loads(process.stdout.readline())
 
 
