@@ -106,6 +106,12 @@ impl Scenario {
                 ("mainstem.undo.retention.ms", "31536000000"),
             ];
         }
+        if self == Self::Silence {
+            return &[
+                ("log.cleaner.enable", "false"),
+                ("mainstem.undo.retention.ms", "0"),
+            ];
+        }
         if !self.runs_everything() {
             // So all logs can be compared byte for byte.
             return &[("log.cleaner.enable", "false")];
