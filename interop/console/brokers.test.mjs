@@ -32,6 +32,29 @@ test("with one of three brokers down, each number is true or unknown", async (co
   await ui.visit("groups");
   await ui.figure("Total lag", copied + single);
 
+  // With this throttle, the move lasts until it is cancelled.
+  await run("topic create heavy --partitions 1 -r 1");
+  kcat(["-P", "-t", "heavy"], `${"x".repeat(500_000)}\n`.repeat(12));
+  const [{ leader }] = JSON.parse(kcat(["-L", "-J", "-t", "heavy"])).topics[0].partitions;
+  const target = (leader % nodes.length) + 1;
+  const plan = join(scratch, "move.json");
+  const move = { topic: "heavy", partition: 0, replicas: [target] };
+  writeFileSync(plan, JSON.stringify({ version: 1, partitions: [move] }));
+  const reassign = (...options) =>
+    mainstem([
+      ...["kafka-reassign-partitions", "--bootstrap-server", kafka],
+      ...["--reassignment-json-file", plan, ...options],
+    ]);
+
+  await reassign("--execute", "--throttle", "1000");
+  await ui.visit("brokers");
+  await ui.figure("Moving partitions", 1);
+  await ui.page.getByRole("row", { name: `heavy 0 ${leader} ${target}` }).waitFor();
+  await ui.look("move");
+  await reassign("--cancel");
+  await ui.figure("Moving partitions", 0);
+
+  await ui.visit("groups");
   process.kill(nodes[2].pid, "SIGKILL");
   await eventually("a partition is offline", async () => {
     const { partitions } = await api.get("api/topics/single");
@@ -45,20 +68,8 @@ test("with one of three brokers down, each number is true or unknown", async (co
   await ui.figure("Records", count("copied"));
   await ui.seen(`${copied} records`);
 
-  // A move to the broker that is down cannot finish.
-  const plan = join(scratch, "move.json");
-  const { partitions } = JSON.parse(kcat(["-L", "-J", "-t", "single"])).topics[0];
-  const { partition, leader } = partitions.find(({ leader }) => leader >= 0);
-  const [{ id: down }] = partitions.find(({ leader }) => leader < 0).replicas;
-  const move = { topic: "single", partition, replicas: [down] };
-  writeFileSync(plan, JSON.stringify({ version: 1, partitions: [move] }));
-  const reassign = ["kafka-reassign-partitions", "--bootstrap-server", kafka, "--execute"];
-  await mainstem([...reassign, "--reassignment-json-file", plan]);
   await ui.visit("brokers");
   await ui.figure("Serving", "2 of 3");
-  await ui.figure("Moving partitions", 1);
-  await ui.page.getByRole("row", { name: `single ${partition} ${leader} ${down}` }).waitFor();
-  await ui.look("move");
 
   await ui.visit("topics/single");
   await ui.figure("Records", "–");
@@ -70,7 +81,5 @@ test("with one of three brokers down, each number is true or unknown", async (co
   await ui.figure("Records", single);
   await ui.seen(`${single} records`);
   assert.equal(await ui.page.getByText("are left out").count(), 0);
-  await ui.visit("brokers");
-  await ui.figure("Moving partitions", 0);
   ui.assertQuiet(/status of 503|ERR_INCOMPLETE_CHUNKED/);
 });
