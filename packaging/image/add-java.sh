@@ -22,8 +22,11 @@ system=/lib/$(uname -m)-linux-gnu
 mapfile -t libraries < <({ ldd "$jdk"/lib/{,server/}*.so 2>/dev/null || true; } | grep -oP '/\S+(?= \(0x)' | grep -vF "$jdk" | sort -u)
 owned=("$jdk/bin/java" "$jdk/bin/javac")
 for file in "${libraries[@]}" "$system"/lib{dl.so.2,pthread.so.0,rt.so.1}; do
-    # In the image, /lib is a link, which a folder in this layer would replace.
-    install -D "$file" "usr${file#/usr}"
+    # In the image, /lib is a link, which a folder in this layer would replace. The loader finds no library outside of it.
+    case $file in
+    /lib* | /usr/lib*) install -D "$file" "usr${file#/usr}" ;;
+    *) install -D --target-directory=usr/lib "$file" ;;
+    esac
     file=$(realpath "$file")
     owned+=("$file" "${file#/usr}")
 done

@@ -19,7 +19,11 @@ programs=(/bin/bash /bin/busybox /bin/curl /bin/nc.openbsd)
 mapfile -t libraries < <({ ldd "${programs[@]}" "$binary" 2>/dev/null || true; } | grep -oP '/\S+(?= \(0x)' | sort -u)
 owned=()
 for file in "${programs[@]}" "${libraries[@]}"; do
-    install -D "$file" ".$file"
+    # The image has no ld.so.cache, so a library from another place, such as a newer compiler's, goes where the loader looks.
+    case $file in
+    /bin/* | /lib* | /usr/lib*) install -D "$file" ".$file" ;;
+    *) install "$file" usr/lib ;;
+    esac
     # dpkg knows a file under /usr, or under the link to it.
     file=$(realpath "$file")
     owned+=("$file" "${file#/usr}")
