@@ -1,6 +1,6 @@
 //! A column that the settings exclude or mask reaches no event.
 
-use super::{Capture, Which, database, line, lines, on_each_server, settings};
+use super::{Capture, Which, all_tables, database, line, lines, on_each_server, settings};
 use connect::record::SourceOffsets;
 
 const PEOPLE: &str = "CREATE TABLE p (id varchar(9) PRIMARY KEY, ssn varchar(20), card bigint); \
@@ -131,3 +131,38 @@ async fn a_secret_stays_hidden_if_another_column_takes_its_name(which: Which) {
     }
 }
 on_each_server!(a_secret_stays_hidden_if_another_column_takes_its_name);
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn an_inherited_secret_stays_hidden() {
+    const HEIR: &str = "CREATE TABLE heir (PRIMARY KEY (id)) INHERITS (p); \
+         INSERT INTO heir VALUES ('b', 'secret', 1)";
+    for is_running in [true, false] {
+        let database = database(Which::Postgres).await;
+        database.run(PEOPLE).await;
+        let excluding = |columns: &str| {
+            let rule = ("column.exclude.list", columns);
+            settings(&database, &[rule, all_tables(Which::Postgres)[0]])
+        };
+
+        let of_parent = excluding("NS.p.ssn");
+        let mut capture = if is_running {
+            let mut capture = Capture::new(&of_parent).await;
+            capture.until_line("p r a,4111").await;
+            database.run(HEIR).await;
+            capture
+        } else {
+            database.run(HEIR).await;
+            Capture::start(&of_parent, &SourceOffsets::new()).await
+        };
+        let error = capture.failure().await;
+        assert!(error.to_string().contains("`public.heir.ssn`"), "{error}");
+        assert!(!format!("{:?}", capture.ahead).contains("secret"));
+
+        let offsets = std::mem::take(&mut capture.offsets);
+        drop(capture);
+        let mut capture = Capture::start(&excluding("NS.(p|heir).ssn"), &offsets).await;
+        let records = capture.until(|it| line(it).ends_with(" b,1")).await;
+        assert!(!format!("{records:?}").contains("secret"));
+    }
+}

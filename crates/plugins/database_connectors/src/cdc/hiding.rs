@@ -65,7 +65,7 @@ fn has_rule(name: &str, settings: &Settings) -> bool {
     rules(settings).any(|(_, it)| it.matches(name))
 }
 
-fn is_checked(settings: &Settings) -> bool {
+pub(super) fn is_checked(settings: &Settings) -> bool {
     !settings.ignores_missing_columns && rules(settings).next().is_some()
 }
 
@@ -222,6 +222,25 @@ fn rename_problem(id: &TableId, old: &str, new: &str) -> String {
         "the hidden column `{old}` of `{id}` was renamed to `{new}`; hide both with \
          `{id}.({old}|{new})`"
     )
+}
+
+/// Fails if a table of PostgreSQL shows a column that is hidden in a table from which it inherits.
+pub(super) fn check_inherited_column(
+    id: &TableId,
+    ancestor: &TableId,
+    column: &str,
+    settings: &Settings,
+) -> Result<()> {
+    let inherited = format!("{ancestor}.{column}");
+    let own = format!("{id}.{column}");
+    if has_rule(&inherited, settings) && is_shown(&own, settings) {
+        let message = format!(
+            "`{id}` inherits the hidden column `{inherited}`, but its events have its own name; \
+             hide `{own}` too, or exclude the table. {IF_MEANT}"
+        );
+        return Err(Error::new(message).without_restart());
+    }
+    Ok(())
 }
 
 /// Fails if a table may have a hidden column under another name.

@@ -4,6 +4,7 @@ use super::{
     super::{
         database::{records, rows},
         flavor::Flavor,
+        hiding,
         names::TableId,
         order::{Index, IndexColumn, Operators},
         table::Description,
@@ -165,6 +166,8 @@ impl Postgres {
             .iter()
             .map(|it| (it.name.as_str(), it.type_oid, it.modifier))
             .collect();
+        self.check_inherited_columns(oid, id, &columns).await?;
+
         let condition = Some(condition).filter(|condition| !condition.is_empty());
         Ok(Some(Description {
             from,
@@ -220,6 +223,8 @@ impl Postgres {
             .iter()
             .map(|it| (it.name.as_str(), it.type_oid, it.modifier))
             .collect();
+        self.check_inherited_columns(relation.oid, &relation.id, &columns)
+            .await?;
 
         for attribute in attributes
             .iter()
@@ -260,6 +265,40 @@ impl Postgres {
             *key = identity;
         }
         Ok(description)
+    }
+
+    /// Fails if one of these columns is shown, although it is hidden in an ancestor of the table.
+    async fn check_inherited_columns(
+        &mut self,
+        oid: u32,
+        id: &TableId,
+        columns: &[(&str, u32, i32)],
+    ) -> Result<()> {
+        if self.settings.source.is_some() || !hiding::is_checked(&self.settings) {
+            return Ok(());
+        }
+
+        // The log also describes a partition whose changes it sends under the name of its root.
+        let sql = format!(
+            "WITH RECURSIVE ancestors(id) AS (SELECT inhparent FROM pg_catalog.pg_inherits JOIN \
+             pg_catalog.pg_class c ON c.oid = inhrelid WHERE inhrelid = {oid} AND NOT \
+             (c.relispartition AND EXISTS (SELECT FROM pg_catalog.pg_publication p WHERE pubname \
+             = {} AND pg_catalog.to_jsonb(p) ->> 'pubviaroot' = 'true')) UNION SELECT inhparent \
+             FROM pg_catalog.pg_inherits JOIN ancestors ON inhrelid = id) SELECT n.nspname, \
+             c.relname, attname FROM ancestors JOIN pg_catalog.pg_class c ON c.oid = id JOIN \
+             pg_catalog.pg_namespace n ON n.oid = c.relnamespace JOIN pg_catalog.pg_attribute ON \
+             attrelid = id WHERE attnum > 0 AND NOT attisdropped",
+            SQL.text(self.publication())
+        );
+        let inherited: Vec<[String; 3]> = records(self, &sql).await?;
+
+        for [schema, table, column] in &inherited {
+            if columns.iter().any(|it| it.0 == column.as_str()) {
+                let ancestor = TableId::new(schema, table);
+                hiding::check_inherited_column(id, &ancestor, column, &self.settings)?;
+            }
+        }
+        Ok(())
     }
 
     async fn description(
