@@ -37,6 +37,7 @@ mod report;
 mod scan;
 mod settings;
 mod shape;
+mod shared_keys;
 #[doc(hidden)]
 pub mod signals;
 mod snapshot;

@@ -10,6 +10,7 @@ use super::{
     incremental::{Incremental, is_watermark},
     migrated::Migrated,
     settings::{Settings, SnapshotMode},
+    shared_keys::WrittenRows,
     signals::{Signal, SignalChannel, SignalTopic},
     snapshot::{Progress, Snapshot},
     table::{Table, size},
@@ -50,6 +51,7 @@ pub(super) struct Reader {
     signals: Option<SignalTopic>,
     /// The tables of the log, by its numbers.
     tables: HashMap<u32, Table>,
+    written_rows: WrittenRows,
     heartbeat_at: Option<Instant>,
     /// The size of the rows in `events`.
     bytes: usize,
@@ -137,6 +139,7 @@ impl Reader {
             incremental: Incremental::new(settings, offset),
             signals,
             tables: HashMap::new(),
+            written_rows: WrittenRows::default(),
             heartbeat_at: settings.heartbeat_interval.map(|_| Instant::now()),
             bytes: 0,
             generation: String::new(),
@@ -394,9 +397,13 @@ impl Reader {
                         .await?;
                 }
                 self.tables.insert(number, table);
+                self.written_rows.forget_table(number);
             }
             Entry::Begin => self.events.begin(database),
-            Entry::Commit => self.events.commit(database),
+            Entry::Commit => {
+                self.written_rows.clear();
+                self.events.commit(database);
+            }
             Entry::Change(change) => self.change(change).await?,
             Entry::Truncate(number) => {
                 if let Some(table) = self
@@ -425,6 +432,8 @@ impl Reader {
         change.fill_unchanged();
         if let Some(table) = self.tables.get(&change.table) {
             cascades::note_change(&self.settings, &table.description, &change);
+            self.written_rows
+                .note_change(&self.settings, table, &change);
         }
 
         let Change {

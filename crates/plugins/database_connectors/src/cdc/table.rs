@@ -14,7 +14,7 @@ use schema::data::{Data, Schema, Value};
 use std::sync::Arc;
 
 /// A value as the database delivers it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) enum Raw {
     #[default]
     Null,
@@ -49,6 +49,8 @@ pub(super) struct Description {
     pub(super) columns: Vec<Column>,
     /// Indexes of `columns`.
     pub(super) primary_key: Vec<usize>,
+    /// Whether PostgreSQL lets rows share that key until a statement or transaction ends.
+    pub(super) is_key_deferrable: bool,
     /// How a `FROM` clause names it.
     pub(super) from: String,
     /// The condition for its rows in a publication.
@@ -162,6 +164,14 @@ impl Table {
 
     pub(super) fn has_key(&self) -> bool {
         self.key_schema.is_some()
+    }
+
+    /// Whether the key of events is a deferrable primary key.
+    pub(super) fn has_deferrable_key(&self) -> bool {
+        let columns = self.key.iter().map(|field| &field.column);
+        self.description.is_key_deferrable
+            && self.has_key()
+            && columns.eq(&self.description.primary_key)
     }
 
     /// Whether events have this column.

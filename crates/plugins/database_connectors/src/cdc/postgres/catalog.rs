@@ -46,6 +46,8 @@ struct Attribute {
     default: String,
     /// Its place in the primary key, or else in the index that is the replica identity.
     key_order: Option<u32>,
+    /// Whether the primary key of its table is deferrable.
+    is_key_deferrable: bool,
 }
 
 impl Postgres {
@@ -336,6 +338,7 @@ impl Postgres {
             .collect();
         Ok(Description {
             primary_key: key.unwrap_or_default(),
+            is_key_deferrable: attributes.iter().any(|it| it.is_key_deferrable),
             ..description
         })
     }
@@ -346,7 +349,9 @@ impl Postgres {
              pg_catalog.pg_get_expr(adbin, adrelid) END, (SELECT \
              pg_catalog.array_position((indkey::int2[])[0:indnkeyatts - 1], attnum) FROM \
              pg_catalog.pg_index WHERE indrelid = attrelid AND (indisprimary OR indisreplident) \
-             ORDER BY indisprimary DESC LIMIT 1), attgenerated <> '' FROM pg_catalog.pg_attribute \
+             ORDER BY indisprimary DESC LIMIT 1), attgenerated <> '', EXISTS (SELECT FROM \
+             pg_catalog.pg_index WHERE indrelid = attrelid AND indisprimary AND NOT indimmediate) \
+             FROM pg_catalog.pg_attribute \
              LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE \
              attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
         );
@@ -359,8 +364,10 @@ impl Postgres {
             default,
             key_order,
             is_generated,
-        ]: [String; 7]| Attribute {
+            is_key_deferrable,
+        ]: [String; 8]| Attribute {
             is_generated: is_generated == "t",
+            is_key_deferrable: is_key_deferrable == "t",
             name,
             type_oid: type_oid.parse().unwrap_or_default(),
             modifier: modifier.parse().unwrap_or(-1),
