@@ -551,6 +551,7 @@ async fn a_cascade_that_the_log_lacks_is_a_loss() {
         ("NS.(shops|t)", "DELETE FROM shops"),
         ("NS.(shops|t)", "UPDATE shops SET id = 2"),
         ("NS.t", "DELETE FROM shops"),
+        ("NS.t", "UPDATE shops SET id = 2"),
         ("NS.t", "DELETE FROM cities"),
     ] {
         let database = database(Which::Mariadb).await;

@@ -55,6 +55,19 @@ pub(super) fn note_deletion(settings: &Settings, parent: &TableId) {
     });
 }
 
+/// Whether an update of this table can change a captured one.
+pub(super) fn follows_updates(settings: &Settings, parent: &TableId) -> bool {
+    let acts = |it: &Cascade| it.parent == *parent && it.on_update != Reaction::Nothing;
+    settings.report.cascades().iter().any(acts)
+}
+
+/// Takes an update of a table that is not captured.
+pub(super) fn note_update(settings: &Settings, parent: &Description, before: &Row, after: &Row) {
+    note(settings, Operation::Update, |cascade| {
+        cascade.parent == parent.id && is_triggered(cascade, parent, before, Some(after))
+    });
+}
+
 fn note(settings: &Settings, operation: Operation, acts: impl Fn(&Cascade) -> bool) {
     // What happens to the children is no loss if its events would be skipped anyway.
     let is_wanted = |cascade: &Cascade| {

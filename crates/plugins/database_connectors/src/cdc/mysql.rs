@@ -15,6 +15,7 @@ mod json;
 mod lock;
 pub(super) mod log;
 mod lookahead;
+mod parent;
 pub(super) mod position;
 #[cfg(feature = "mariadb")]
 mod shapes;

@@ -5,7 +5,6 @@
 pub(crate) use super::table_map::Server;
 use super::{
     super::{
-        cascades,
         database::{Change, Entry, Operation},
         hiding::revealing_rename,
         names::TableId,
@@ -14,6 +13,7 @@ use super::{
     },
     Input,
     gtid::Gtid,
+    parent::Parent,
     position::{Position, RowId},
     statement::{Query, Statement, alteration, classify, moved_tables},
     table_map,
@@ -67,7 +67,7 @@ struct Transaction {
     /// By the log's numbers. `None` for a table that is not captured.
     tables: HashMap<u64, Option<u32>>,
     /// Those that are not captured, and whose foreign keys change captured ones.
-    other_parents: HashMap<u64, TableId>,
+    other_parents: HashMap<u64, Parent>,
 }
 
 /// The unread rows of an event.
@@ -608,7 +608,11 @@ impl Log {
         if number.is_none() && !transaction.is_left_out {
             let cascades = self.settings.report.cascades();
             if cascades.iter().any(|it| it.parent == id) {
-                transaction.other_parents.insert(logged, id.clone());
+                let parent = Parent {
+                    id: id.clone(),
+                    described_by: input.0.to_vec(),
+                };
+                transaction.other_parents.insert(logged, parent);
             }
         }
 
@@ -680,8 +684,6 @@ impl Log {
         const NO_TABLE: u64 = 0xff_ffff;
         /// `USE_SQL_FOREIGN_KEY_F`, which MySQL sets from 9.6 on unless InnoDB does the cascades.
         const LOGGED_CASCADES: u64 = 1 << 4;
-        /// The types of the events with deleted rows.
-        const DELETIONS: [u8; 4] = [25, 32, 168, 171];
 
         let logged = input.little(6)?;
         let flags = input.little(2)?;
@@ -695,11 +697,10 @@ impl Log {
 
         let has_logged_cascades = !self.server.is_mariadb && flags & LOGGED_CASCADES != 0;
         let Some(table) = table else {
-            if DELETIONS.contains(&kind)
-                && !has_logged_cascades
+            if !has_logged_cascades
                 && let Some(parent) = self.transaction.as_ref()?.other_parents.get(&logged)
             {
-                cascades::note_deletion(&self.settings, parent);
+                parent.note_rows(kind, input, &self.server, &self.settings);
             }
             return Some(Ok(Entry::Nothing));
         };
