@@ -69,9 +69,13 @@ fn libraries(staging: &Path) -> Result<String> {
         TEXT,
     )?;
 
+    // Debian's own libraries come first. The loader may prefer a compiler's, which no package has.
+    let system_libraries = format!("-l/lib/{}-linux-gnu", std::env::consts::ARCH);
+
     let mut shlibdeps = Command::new("dpkg-shlibdeps");
     let found = steps::quiet(
         shlibdeps
+            .arg(system_libraries)
             .args(["-O", "debian/mainstem/usr/bin/mainstem"])
             .current_dir(staging),
     )?;
