@@ -20,13 +20,12 @@ Record = dict[str, Any]
 class DurableDev(Dev):
     """`mainstem dev` with a folder, so that it can start again."""
 
-    def __init__(self, data: Path | None = None, log: Path | None = None) -> None:
+    def __init__(self, data: Path | None = None) -> None:
         self.data = data or folder() / "data"
-        self.log = log
         self.start()
 
     def start(self) -> None:
-        self.process, self.addresses = launch_dev("--data-dir", self.data, log=self.log)
+        self.process, self.addresses = launch_dev("--data-dir", self.data)
         self.port = int(psycopg.conninfo.conninfo_to_dict(self.addresses["postgres"])["port"])
 
 

@@ -18,7 +18,7 @@ from sinks import DurableDev, Record
 from targets import MariaDb, Postgres, Target
 
 from suitekit.processes import CommandError, kill
-from suitekit.servers import MAINSTEM, folder, start_postgres
+from suitekit.servers import MAINSTEM, start_postgres
 from suitekit.waiting import eventually, until, until_matches
 from suitekit.web import fetch
 
@@ -84,8 +84,7 @@ def notes(rows: list[Record]) -> Notes:
 
 class Pipeline:
     def __init__(self, origin: Database, copy: Database, table: str, files: Path) -> None:
-        self.log = folder() / "log"
-        self.dev = DurableDev(log=self.log)
+        self.dev = DurableDev()
         self.origin, self.copy, self.table, self.files = origin, copy, table, files
         self.topic = f"shop.{origin.schema}.{table}"
         self.search = os.environ["OPENSEARCH_URL"]
@@ -161,7 +160,7 @@ class Pipeline:
         return fetch(f"{self.dev.addresses['connect']}/connectors/capture/status")
 
     def check_secrecy(self) -> None:
-        log = self.log.read_text()
+        log = (self.dev.data / "mainstem.log").read_text()
         assert "capture" in log
         assert SECRET not in str([self.copied(), self.indexed(), self.status(), log])
         stored = [it for home in (self.files, self.dev.data) for it in home.rglob("*")]

@@ -1,7 +1,6 @@
 """Starts Mainstem and PostgreSQL. All of them end with this process at the latest."""
 
 import atexit
-import contextlib
 import json
 import os
 import shutil
@@ -76,12 +75,10 @@ class Server:
 
 
 def launch_dev(
-    *options: object, binary: str = MAINSTEM, log: Path | None = None
+    *options: object, binary: str = MAINSTEM
 ) -> tuple[subprocess.Popen[str], dict[str, Any]]:
     """Starts `mainstem dev` on free ports, and returns it with the addresses that it prints."""
-    command = [binary, "dev", "--json", "--free-ports", *options]
-    with log.open("a") if log else contextlib.nullcontext() as errors:
-        process = start(*command, stdout=subprocess.PIPE, stderr=errors)
+    process = start(binary, "dev", "--json", "--free-ports", *options, stdout=subprocess.PIPE)
     return process, json.loads(process.stdout.readline())
 
 
