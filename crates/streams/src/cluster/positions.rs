@@ -96,7 +96,10 @@ pub(super) async fn check_state_without_offsets(
     // Without transactions, a crash before the first commit leaves state without offsets too. So
     // does a punctuation in a task that has never had a record.
     let is_lost = restore::has_logged_entries(&shared.topology, id, &config.state)?
-        && (has_committed || config.is_exactly_once() && has_had_records(shared, inputs).await?);
+        && (has_committed
+            || config.is_exactly_once()
+                && has_had_records(shared, inputs).await?
+                && !is_newly_repartitioned(shared, inputs).await?);
     if is_lost {
         let loss = format!(
             "task {id} has state, but its committed offsets were deleted or have expired, so its \
@@ -171,6 +174,27 @@ async fn feeds_kept_state(shared: &Shared, inputs: &[TopicPartition]) -> Result<
 
     let committed = shared.admin.group_offsets(application).await?;
     Ok(committed.keys().any(|at| downstream.contains(&at.topic)))
+}
+
+/// Returns whether a repartitioning has been put before a task, as SQL does when a source gets more
+/// partitions. The group then still has its other offsets, and no record of the new inputs has been
+/// purged, which would follow a commit.
+async fn is_newly_repartitioned(shared: &Shared, inputs: &[TopicPartition]) -> Result<bool, Error> {
+    if !inputs
+        .iter()
+        .all(|at| shared.repartitions.contains(&at.topic))
+    {
+        return Ok(false);
+    }
+
+    let isolation = IsolationLevel::ReadUncommitted;
+    let starts = offsets(shared, inputs, OffsetSpec::Earliest, isolation).await?;
+    if starts.values().any(|start| *start > 0) {
+        return Ok(false);
+    }
+
+    let application = &shared.config.application_id;
+    Ok(!shared.admin.group_offsets(application).await?.is_empty())
 }
 
 async fn has_had_records(shared: &Shared, inputs: &[TopicPartition]) -> Result<bool, Error> {

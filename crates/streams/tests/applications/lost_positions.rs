@@ -224,6 +224,32 @@ async fn an_input_that_was_created_again_is_a_loss_before_a_repartitioning_too()
     assert!(error.contains("the state that it feeds"), "{error}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_repartitioning_before_the_state_is_no_loss() {
+    let (place, _) = after_first_run().await;
+    let builder = StreamsBuilder::new();
+    builder
+        .stream("in", Consumed::with(Str, Str))
+        .group_by(|_, value| value.clone(), Grouped::with(Str, Str))
+        .count(Materialized::named("counts").without_cache())
+        .to_stream()
+        .map_values(|_, count| count.to_string())
+        .to("out", Produced::with(Str, Str));
+
+    // The task before the new topic can write to it before the one with the state opens.
+    place.create("app-counts-repartition", 1).await;
+    place
+        .send("app-counts-repartition", [("a".into(), "a".into())])
+        .await;
+
+    let settings = [("processing.guarantee", "exactly_once_v2")];
+    let application = crate::start(&builder.build().unwrap(), place.config("app"), &settings).await;
+    place
+        .read_until("out", |out| last(out, "a") == Some("2"))
+        .await;
+    application.stop().await.unwrap();
+}
+
 /// Stores and sends a tick by the clock, and passes records on.
 struct Ticks(Store<String, String>);
 
