@@ -122,13 +122,12 @@ export function registerSchema(latest) {
     buttons: button("Check compatibility", check),
     run: async () => {
       fill(verdict);
-      const known = await knownVersion(name(), schema());
-      if (known)
-        throw new Error(`this schema is version ${known} already, so no version was added`);
-
+      // Writing a subject needs no right to read it.
+      const earlier = await versionsOf(name()).catch(() => []);
       const { id } = await send("POST", url`registry/subjects/${name()}/versions`, schema()).catch(
         shortened,
       );
+      await requireNewVersion(name(), id, earlier);
       go(address(["schemas", name()]));
       return `The schema has the id ${id}.`;
     },
