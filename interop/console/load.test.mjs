@@ -29,6 +29,14 @@ const sql = (ksql) => new Client(dev.console).send("POST", "sql/ksql", { ksql })
 const drawnOnly = (...points) =>
   page.locator(`figure[aria-label="${points.join(", ")}"]`).waitFor();
 
+/** Tries to load a file with a broken row, and answers the question about it. */
+async function allowRejections() {
+  await ui.seen(/1 row cannot be loaded/);
+  await ui.press("Load", ui.dialog);
+  await ui.press("load the other rows");
+  await ui.seen(/1 row cannot be loaded/);
+}
+
 /** @param {string} format */
 async function downloaded(format) {
   const [download] = await Promise.all([page.waitForEvent("download"), ui.press(format)]);
@@ -95,6 +103,7 @@ for (const width of [1360, 360]) {
     if (width === 360)
       await ui.dialog.getByLabel("Replace or add").selectOption("Create the table sales_360");
     await ui.look("load-plan");
+    await allowRejections();
     await ui.confirm("Load");
 
     await drawn("East · sum_amount: 1299.99");
@@ -229,6 +238,7 @@ test("a result says what it leaves out, and the page shows its dialect", async (
   await ui.drop("events.csv", SALES);
   await ui.dialog.getByLabel("Load into").selectOption("stream");
   await ui.press("day first");
+  await allowRejections();
   await ui.confirm("Load");
   await sql("CREATE MATERIALIZED VIEW all_events AS SELECT sum(amount) AS total FROM events;");
   await follow("SUBSCRIBE all_events;", "figure");

@@ -165,12 +165,15 @@ class Load(Case):
         seconds = write("seconds.csv", "at\n1767225600\n")
         self.assertIn("looks like seconds", load(seconds, "--dry-run", "--time=at"))
 
-    def test_a_stray_line_costs_only_itself(self) -> None:
+    def test_a_stray_line_is_asked_about_and_costs_only_itself(self) -> None:
         lines = [json.dumps({"ms": 10, "at": "2026-01-01T08:00:00+02:00"})] * 1500
         lines[700:700] = ['{"ms":10.5,"err":{"code":7}}', '{"ms":"20"}', '{"ms":"slow"}']
         path = write("app.log", "\n".join(["[main] listening on :3000", *lines]))
-        self.assertIn("nothing was written", load(path, "--strict", code=2))
-        self.assertRegex(load(path), r"(?s)Rejected 2 rows.*line 1: .*line 704: .slow")
+        self.assertRegex(load(path, code=2), "(?s)nothing was written.*--rejections allow")
+        self.assertNotIn("app", dev().command("topic", "list").split())
+
+        output = load(path, "--rejections=allow")
+        self.assertRegex(output, r"(?s)Rejected 2 rows.*line 1: .*line 704: .slow")
         self.assertEqual(
             dev().query("SELECT sum(ms), max(err->>'code'), extract(hour FROM max(at)) FROM app"),
             [(Decimal("15030.5"), "7", 6)],
@@ -376,7 +379,7 @@ class Load(Case):
     def test_a_growing_file_is_followed(self) -> None:
         path = write("growing.csv", "a,n\nx,10\ny,1")
         log = FILES / "follow.out"
-        process = start(*command(path, "--follow"), log=log)
+        process = start(*command(path, "--follow", "--rejections=allow"), log=log)
         until(lambda: "following" in log.read_text())
         with path.open("a") as file:
             file.write("0.5\nz,oops\nz,1\n")
@@ -384,3 +387,15 @@ class Load(Case):
         process.send_signal(signal.SIGINT)
         self.assertEqual(process.wait(TIMEOUT), 0)
         self.assertIn('line 4: "oops"', log.read_text())
+
+    def test_following_stops_before_a_rejected_row(self) -> None:
+        path = write("halting.csv", "a,n\nx,10\n")
+        log = FILES / "halting.out"
+        process = start(*command(path, "--follow"), log=log)
+        until(lambda: "following" in log.read_text())
+        with path.open("a") as file:
+            file.write("y,1\nz,oops\nz,100\n")
+
+        self.assertEqual(process.wait(TIMEOUT), 2)
+        self.assertRegex(log.read_text(), "(?s)stopped before line 4.*--rejections allow")
+        self.assertEqual(dev().query("SELECT sum(n) FROM halting"), [(11,)])

@@ -112,7 +112,9 @@ def test_the_latest_file_owns_a_key(table: Table) -> None:
     expected = [(1, 11, "jan.csv"), (2, 25, "feb.csv"), (3, 30, "feb.csv")]
     assert table.sql("SELECT *, _file FROM $t ORDER BY id") == expected
 
-    assert "line 3: the column id is in the key" in table.load("x.csv", "id,amount\n4,1\n,2\n")
+    assert "line 3: the column id is in the key" in table.load(
+        "x.csv", "id,amount\n4,1\n,2\n", code=2
+    )
     assert "cannot change" in table.load("x.csv", "id,amount\n4.5,1\n", code=2)
     assert "cannot change" in table.load("x.csv", "id,amount\n4,1\n", "--key=amount", code=2)
 
@@ -163,10 +165,31 @@ def test_a_change_to_text_asks_and_breaks_no_view(table: Table) -> None:
     assert table.rows() == [(1, "7"), (2, "xx"), (3, "8")]
 
 
-def test_an_odd_cell_keeps_its_row(table: Table) -> None:
+@pytest.mark.parametrize("bad_row", ["Smith, Jones,5000", "big,1O000"])
+def test_a_bad_row_is_left_out_only_if_that_is_allowed(table: Table, bad_row: str) -> None:
+    table.load("a.csv", "shop,amount\nfirst,1\n")
+    rows = "".join(f"shop{it},{100 + it}\n" for it in range(30))
+    text = f"shop,amount\n{rows}{bad_row}\n{rows}"
+
+    output = table.load("b.csv", text, code=2)
+    assert "line 32" in output
+    assert "--rejections allow" in output
+    assert table.rows() == [("first", 1)]
+
+    assert "Rejected 1 row" in table.load("b.csv", text, "--rejections=allow")
+    assert table.sql("SELECT count(*), count(amount) FROM $t") == [(61, 61)]
+
+
+def test_a_repeated_header_and_a_skipped_total_need_no_permission(table: Table) -> None:
+    table.load("a.csv", "shop,amount\na,10\nshop,amount\nb,25\nTotal,35\n", "--totals=skip")
+    assert table.rows() == [("a", 10), ("b", 25)]
+
+
+def test_an_odd_cell_can_keep_its_row(table: Table) -> None:
     text = "post,boss\ntop,xx\n" + "clerk,1\n" * 30
-    table.load("a.csv", text, "--strict", code=2)
-    output = table.load("a.csv", text)
+    assert "--odd-cells null" in table.load("a.csv", text, code=2)
+    assert "`--strict` was removed" in table.load("a.csv", text, "--strict", code=2)
+    output = table.load("a.csv", text, "--odd-cells=null")
     assert "line 2:" in output
     assert "Took NULL for 1 cell" in output
     assert table.rows()[-1] == ("top", None)
@@ -262,7 +285,7 @@ def test_texts_of_a_later_file_do_not_change_their_meaning(table: Table) -> None
     for row in [["item"], ["1.1"], ["1.10"]]:
         book.active.append(row)
     book.save(table.folder / "b.xlsx")
-    assert "stores as text" in table.run("--table", "b.xlsx", "--strict", code=2)
+    assert "stores as text" in table.run("--table", "b.xlsx", code=2)
 
     row = "SELECT '007' AS item, '01/02/2026' AS day, '2026-02-01T10:00:00+02:00' AS seen"
     duckdb.sql(f"COPY ({row}) TO '{table.folder}/c.parquet'")

@@ -221,7 +221,35 @@ fn command_for(words: &[OsString]) -> clap::Command {
 
 fn with_tips(error: clap::Error, words: &[OsString]) -> clap::Error {
     let error = with_equivalent(without_aliases(error), words);
-    with_topic_advice(error, words)
+    with_successor(with_topic_advice(error, words), words)
+}
+
+/// The options that were removed, each with its command and with what to do now.
+const REMOVED_OPTIONS: &[(&str, &str, &str)] = &[(
+    "load",
+    "--strict",
+    "leave it out: a file with a rejected row is loaded only with `--rejections allow`",
+)];
+
+/// Names the successor of a removed option.
+fn with_successor(mut error: clap::Error, words: &[OsString]) -> clap::Error {
+    let Some(ContextValue::String(given)) = error.get(ContextKind::InvalidArg) else {
+        return error;
+    };
+    let removed = REMOVED_OPTIONS.iter().find(|(command, option, _)| {
+        words.get(1).is_some_and(|word| word == *command) && given.as_str() == *option
+    });
+    let Some((_, option, advice)) = removed else {
+        return error;
+    };
+
+    let tip = format!("`{option}` was removed; {advice}");
+    error.remove(ContextKind::SuggestedArg);
+    error.insert(
+        ContextKind::Suggested,
+        ContextValue::StyledStrs(vec![tip.into()]),
+    );
+    error
 }
 
 /// Commands of rpk and other tools, and what does their work here.

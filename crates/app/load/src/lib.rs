@@ -1,13 +1,14 @@
 //! Loads a person's file into a table or a stream, for `mainstem load` and the console.
 //!
-//! A [`Source`] is read twice, a row at a time. The first pass makes a [`Plan`] with the type of
+//! A [`Source`] is read several times, a row at a time. The first pass makes a [`Plan`] with the type of
 //! each column, or ends with a [`Question`]. Only then are the rows written: by [`Tables`] through
 //! the SQL server, or by a [`Load`] to the topic of a stream.
 //!
 //! Each record of a stream has a header with a checksum of the rows up to it. So the topic knows
 //! which part of a file it has, and a second load adds only the rest.
 //!
-//! Invariant: a row is written with all its digits, or is reported with its line. All calls block.
+//! Invariant: a row is written with all its digits, or is reported with its line. A load goes on
+//! without it only if the person has allowed that. All calls block.
 #![warn(missing_docs)]
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 

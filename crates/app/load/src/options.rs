@@ -52,12 +52,12 @@ pub struct Options {
     pub(crate) notation: Notation,
     pub(crate) types: Vec<(String, NamedType)>,
     pub(crate) existing: Option<Existing>,
+    pub(crate) allows_rejections: bool,
     /// Set if the file goes into a table. The fields below it are only for tables.
     pub(crate) table: Option<ExistingTable>,
     pub(crate) schema: Option<String>,
     pub(crate) file_name: Option<String>,
     pub(crate) allows_deletions: bool,
-    pub(crate) allows_rejections: bool,
 }
 
 /// What the value of an option must be.
@@ -101,7 +101,7 @@ impl Options {
 
     /// Whether a cell that does not fit becomes NULL, so that its row stays.
     pub(crate) fn keeps_odd_rows(&self) -> bool {
-        self.empties_odd_cells.unwrap_or(self.table.is_some())
+        self.empties_odd_cells == Some(true)
     }
 
     fn try_set(&mut self, option: &str, value: &str) -> Result<(), Expected> {

@@ -4,7 +4,7 @@ use crate::{
     Column, Error, Observer, Options, Result, Source,
     column::write_unchanged,
     options::Existing,
-    rejection::{Reason, Rejection},
+    rejection::{Losses, Reason, Rejection},
     rows::{Row, Rows},
     survey::Survey,
 };
@@ -117,19 +117,25 @@ impl Plan {
             path: PathBuf::new(),
             companions: Vec::new(),
         };
-        if plan.rows > 0 {
+
+        // The columns of a table have no types yet, so its plan is checked later.
+        if plan.options.table.is_none() {
             plan.check_any_row_fits()?;
         }
         Ok(plan)
     }
 
     /// A wrong option can reject every row, and must not replace a topic with an empty one.
-    fn check_any_row_fits(&self) -> Result<()> {
+    pub(crate) fn check_any_row_fits(&self) -> Result<()> {
+        if self.rows == 0 {
+            return Ok(());
+        }
+
         let mut rows = Rows::open(&self.source, &self.options)?;
         let mut reason = String::new();
         while let Some(row) = rows.next_row()? {
             let Ok(row) = row else { continue };
-            match self.record(&row) {
+            match self.try_row(&row) {
                 Ok(_) => return Ok(()),
                 Err(rejection) => reason = rejection.to_string(),
             }
@@ -164,26 +170,59 @@ impl Plan {
 
     /// Reports the rows that a load would reject, and returns their number.
     pub fn check(&self, observer: &mut dyn Observer) -> Result<u64> {
-        let mut rows = Rows::open(&self.source, &self.options)?;
         let mut rejected = 0;
-        while let Some(row) = rows.next_row()? {
-            let checked = row.and_then(|row| match self.options.table {
-                Some(_) => self.write_table_row(&row, &mut String::new()),
-                None => self.record(&row).map(|record| record.odd_cells),
-            });
-            match checked {
-                Ok(odd_cells) => report_odd_cells(&odd_cells, observer),
-                Err(reason) => {
-                    rejected += 1;
-                    observer.reject(&reason.to_string());
-                }
+        self.try_all_rows(observer, |outcome, observer| match outcome {
+            Ok(odd_cells) => report_odd_cells(&odd_cells, observer),
+            Err(rejection) => {
+                rejected += 1;
+                observer.reject(&rejection.to_string());
             }
+        })?;
+        Ok(rejected)
+    }
+
+    /// Asks if a load would lose rows, unless the person has allowed that.
+    pub(crate) fn require_no_losses(&self, observer: &mut dyn Observer) -> Result<()> {
+        if self.options.allows_rejections {
+            return Ok(());
+        }
+
+        let mut losses = Losses::default();
+        self.try_all_rows(observer, |outcome, observer| {
+            if let Err(rejection) = outcome
+                && rejection.is_loss()
+            {
+                observer.reject(&rejection.to_string());
+                losses.add(rejection);
+            }
+        })?;
+        losses.require_none()
+    }
+
+    /// Reads the whole file, and passes on the outcome of [`Self::try_row`] for each row.
+    fn try_all_rows(
+        &self,
+        observer: &mut dyn Observer,
+        mut visit: impl FnMut(Result<Vec<Rejection>, Rejection>, &mut dyn Observer),
+    ) -> Result<()> {
+        let mut rows = Rows::open(&self.source, &self.options)?;
+        while let Some(row) = rows.next_row()? {
+            visit(row.and_then(|row| self.try_row(&row)), &mut *observer);
+
             observer.advance(rows.count, rows.bookmark().map(|it| it.position));
             if observer.is_cancelled() {
                 return Err(Error::Cancelled);
             }
         }
-        Ok(rejected)
+        Ok(())
+    }
+
+    /// Returns the cells of a row that would become NULL, or the reason why it would be rejected.
+    fn try_row(&self, row: &Row) -> Result<Vec<Rejection>, Rejection> {
+        match self.options.table {
+            Some(_) => self.write_table_row(row, &mut String::new()),
+            None => self.record(row).map(|record| record.odd_cells),
+        }
     }
 
     /// Returns the record for a row, or the reason why it is rejected.

@@ -1,4 +1,7 @@
-//! Why a row is not loaded.
+//! Why a row is not loaded, and the question that comes before a load without it.
+
+use crate::{Error, Result};
+use terminal::counted;
 
 /// Why a row is not loaded. The text begins with its line.
 #[derive(Debug, thiserror::Error)]
@@ -33,4 +36,45 @@ pub(crate) enum Reason {
     NoTime,
     #[error("the column {0} is in the key, and is empty")]
     NoKey(String),
+}
+
+impl Rejection {
+    /// A repeated header has no data, and a total is skipped only if the person has said so.
+    pub(crate) fn is_loss(&self) -> bool {
+        !matches!(self, Self::Row(_, Reason::RepeatedHeader | Reason::Total))
+    }
+}
+
+/// The rejected rows whose data a load would lack.
+#[derive(Debug, Default)]
+pub(crate) struct Losses {
+    count: u64,
+    first: Option<Rejection>,
+}
+
+impl Losses {
+    pub(crate) fn add(&mut self, rejection: Rejection) {
+        if rejection.is_loss() {
+            self.count += 1;
+            self.first.get_or_insert(rejection);
+        }
+    }
+
+    /// Fails with a question if there are any.
+    pub(crate) fn require_none(self) -> Result<()> {
+        let Some(first) = self.first else {
+            return Ok(());
+        };
+
+        let advice = match first {
+            Rejection::Row(_, Reason::OtherType { .. }) => {
+                "; --odd-cells null takes NULL for such a cell, unless it is a key or the time"
+            }
+            _ => "",
+        };
+        Err(Error::ask_about_rejections(format!(
+            "nothing was written, because {} would be rejected, such as {first}{advice}",
+            counted(self.count, "row")
+        )))
+    }
 }

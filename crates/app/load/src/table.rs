@@ -7,7 +7,10 @@
 pub(crate) mod columns;
 mod rows;
 
-use crate::{Error, Observer, Options, Plan, Result, Source, rows::Rows, source::stem_and_ending};
+use crate::{
+    Error, Observer, Options, Plan, Result, Source, rejection::Losses, rows::Rows,
+    source::stem_and_ending,
+};
 use bytes::Bytes;
 use columns::ExistingTable;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -184,6 +187,7 @@ fn send_rows(
 ) -> Result<ReadCounts> {
     let mut rows = Rows::open(&plan.source, &plan.options)?;
     let mut counts = ReadCounts::default();
+    let mut losses = Losses::default();
     let mut chunk = format!("{}\n", plan.table_header());
 
     while let Some(row) = rows.next_row()? {
@@ -198,6 +202,7 @@ fn send_rows(
                 chunk.truncate(start);
                 counts.rejected += 1;
                 observer.reject(&reason.to_string());
+                losses.add(reason);
             }
         }
 
@@ -216,12 +221,8 @@ fn send_rows(
         }
     }
 
-    if counts.rejected > counts.sent && !plan.options.allows_rejections {
-        return Err(Error::ask_about_rejections(format!(
-            "{} of {} would be rejected",
-            counts.rejected,
-            counted(rows.count, "row")
-        )));
+    if !plan.options.allows_rejections {
+        losses.require_none()?;
     }
 
     observer.begin_commit()?;

@@ -64,8 +64,12 @@ struct Position {
 }
 
 impl<'a> Load<'a> {
-    /// Creates the topic and the stream, or checks that the existing ones suit the file.
+    /// Creates the topic and the stream, or checks that the existing ones suit the file. After
+    /// a question, nothing has changed.
     pub fn start(plan: &'a Plan, target: &Target<'_>, observer: &mut dyn Observer) -> Result<Self> {
+        // A record cannot be taken back, so all rows are tried before the first is written.
+        plan.require_no_losses(observer)?;
+
         let metadata = target.cluster.metadata();
         let lock = LoadLock::acquire(metadata.cluster_id.as_deref().unwrap_or_default(), plan)?;
         let Contents { records, loaded } = target.prepare(plan, observer)?;
@@ -154,6 +158,13 @@ impl<'a> Load<'a> {
                     }
                     report_odd_cells(&record.odd_cells, observer);
                     self.send(&record).await?;
+                }
+                // Only a row that was appended since the start of the load gets here.
+                Err(reason) if reason.is_loss() && !self.plan.options.allows_rejections => {
+                    self.wait_until_at_most(0).await?;
+                    return Err(Error::ask_about_rejections(format!(
+                        "the load has stopped before {reason}"
+                    )));
                 }
                 Err(reason) => {
                     self.counts.rejected += 1;

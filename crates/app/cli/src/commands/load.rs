@@ -180,33 +180,23 @@ impl Loader<'_> {
     }
 }
 
-/// Shows the columns, and looks for rejected rows if that must happen before any is written.
+/// Shows the columns. A dry run also shows the first rows and the rejected ones.
 fn review(arguments: &Arguments, plan: &Plan, report: &mut Report) -> Result<(), Failure> {
     show_plan(plan)?;
-    if !arguments.dry_run && !arguments.strict {
+    if !arguments.dry_run {
         return Ok(());
     }
 
     let rejected = plan.check(report)?;
     report.end_pass();
-    if arguments.strict && rejected > 0 {
-        return Err(Failure::new(
-            Exit::Usage,
-            format!(
-                "nothing was written, because {} would be rejected",
-                counted(rejected, "row")
-            ),
-        ));
-    } else if arguments.dry_run {
-        plan.preview(PREVIEW_ROWS)?
-            .iter()
-            .try_for_each(|row| output::say(row))?;
-        output::say(&format!(
-            "Nothing was written. {} would be rejected.",
-            counted(rejected, "row")
-        ))?;
-    }
-    Ok(())
+
+    plan.preview(PREVIEW_ROWS)?
+        .iter()
+        .try_for_each(|row| output::say(row))?;
+    output::say(&format!(
+        "Nothing was written. {} would be rejected.",
+        counted(rejected, "row")
+    ))
 }
 
 /// Reading blocks the main thread, so the client needs another.

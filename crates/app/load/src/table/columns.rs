@@ -139,10 +139,7 @@ impl ExistingColumn {
             "type",
             &[
                 (&format!("{field}=text"), "change the column to text"),
-                (
-                    &format!("{field}={word}"),
-                    "convert them, and take NULL for those that do not fit",
-                ),
+                (&format!("{field}={word}"), "convert those that fit"),
             ],
         ))
     }
@@ -194,6 +191,8 @@ impl Plan {
                 missing.join(", ")
             ));
         }
+
+        plan.check_any_row_fits()?;
         Ok(plan)
     }
 

@@ -283,7 +283,7 @@ class LoadDialog {
         notes.map(explain).join(" "),
       ),
       counts.rejected > 0 &&
-        callout("warning", `${counted(counts.rejected, "row")} will be left out.`),
+        callout("warning", `${counted(counts.rejected, "row")} cannot be loaded.`),
       rejections.length > 0 && codeBlock("Rows and cells that do not fit", rejections.join("\n")),
       h("div", { class: "load-columns" }, columns.map(columnField)),
       codeBlock("First rows", preview.join("\n")),

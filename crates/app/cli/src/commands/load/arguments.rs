@@ -44,8 +44,8 @@ pub(crate) struct Arguments {
     /// What to do if most of a file's earlier rows would go: `allow` or `ask`. Default: `ask`.
     #[arg(long, value_name = "ACTION", conflicts_with_all = TOPIC_OPTIONS)]
     deletions: Option<String>,
-    /// What to do if most of a file would be rejected: `allow` or `ask`. Default: `ask`.
-    #[arg(long, value_name = "ACTION", conflicts_with_all = TOPIC_OPTIONS)]
+    /// What to do if a row would be rejected: `allow` or `ask`. Default: `ask`.
+    #[arg(long, value_name = "ACTION")]
     rejections: Option<String>,
     /// Name of the table, or of the topic and the stream. Default: that of each file.
     #[arg(long, value_name = "NAME")]
@@ -84,7 +84,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "ACTION")]
     short_rows: Option<String>,
     /// What to do with a cell that does not fit its column: `null`, or `reject` its row. Default:
-    /// `null` for a table, and `reject` for a stream or with --strict.
+    /// `reject`.
     #[arg(long, value_name = "ACTION")]
     odd_cells: Option<String>,
     /// Text between cells, or `tab`. Default: detected.
@@ -111,9 +111,6 @@ pub(crate) struct Arguments {
     /// Show the columns, the first rows and the rejected ones, and write nothing.
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Write nothing of a file in which a row would be rejected.
-    #[arg(long)]
-    pub(super) strict: bool,
     /// Write only the topic, which needs no SQL server.
     #[arg(long)]
     pub(super) no_stream: bool,
@@ -139,12 +136,7 @@ impl Arguments {
 
     /// Whether it has an option that only a table has.
     pub(super) fn asks_for_table(&self) -> bool {
-        let options = [
-            &self.schema,
-            &self.file_name,
-            &self.deletions,
-            &self.rejections,
-        ];
+        let options = [&self.schema, &self.file_name, &self.deletions];
         self.table || options.iter().any(|it| it.is_some())
     }
 
@@ -186,9 +178,6 @@ impl Arguments {
 
         let mut options = load::Options::default();
         options.follows = self.follow;
-        if self.strict {
-            options.set("odd-cells", "reject")?;
-        }
         for (name, values) in given {
             values
                 .iter()
