@@ -225,11 +225,18 @@ fn with_tips(error: clap::Error, words: &[OsString]) -> clap::Error {
 }
 
 /// The options that were removed, each with its command and with what to do now.
-const REMOVED_OPTIONS: &[(&str, &str, &str)] = &[(
-    "load",
-    "--strict",
-    "leave it out: a file with a rejected row is loaded only with `--rejections allow`",
-)];
+const REMOVED_OPTIONS: &[(&str, &str, &str)] = &[
+    (
+        "load",
+        "--strict",
+        "leave it out: a file with a rejected row is loaded only with `--rejections allow`",
+    ),
+    (
+        "produce",
+        "--strip-cr",
+        "leave it out: a line ends before its carriage return",
+    ),
+];
 
 /// Names the successor of a removed option.
 fn with_successor(mut error: clap::Error, words: &[OsString]) -> clap::Error {

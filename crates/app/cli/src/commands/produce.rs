@@ -97,9 +97,6 @@ pub(crate) struct Arguments {
     /// Read records from this file instead of standard input.
     #[arg(short, long, value_name = "FILE", conflicts_with_all = ["values", "files"])]
     lines: Option<PathBuf>,
-    /// Remove carriage returns from the end of each line. Files from Windows have them.
-    #[arg(long, conflicts_with_all = ["values", "files", "format", "delimiter"])]
-    strip_cr: bool,
     /// Convert the input from this character set, such as `windows-1252`, to UTF-8. A byte order
     /// mark wins. Default: the bytes are sent as they are.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["values", "files"])]
@@ -110,7 +107,8 @@ pub(crate) struct Arguments {
     /// Read records in a format of your own. See "Format" below.
     #[arg(short, long, value_name = "FORMAT", conflicts_with_all = ["json", "key_delimiter", "delimiter", "files", "values"])]
     format: Option<Template>,
-    /// Text that ends each record of the input. Default: a newline.
+    /// Text that ends each record of the input. Default: a newline, with any carriage returns
+    /// before it. `-D '\n'` keeps those in the records.
     #[arg(short = 'D', long, value_name = "DELIMITER", value_parser = text::delimiter)]
     delimiter: Option<std::vec::Vec<u8>>,
     /// Text between the key and the value of each record. A record without this text has no key.

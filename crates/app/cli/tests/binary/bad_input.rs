@@ -585,7 +585,7 @@ fn text_of_windows_is_told_apart() {
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
-    let ran = dev.run_with("produce t --strip-cr", &utf16);
+    let ran = dev.run_with("produce t", &utf16);
     assert!(
         ran.code == Some(0) && ran.errors.contains("mark of UTF-16LE"),
         "{ran:?}"

@@ -11,7 +11,7 @@ fn lines() -> Vec<u8> {
     for n in 0..20_000u32 {
         match n % 50 {
             0 => file.extend(b""),
-            1 => file.extend(b"carriage return\r"),
+            1 => file.extend(b"carriage\rreturn"),
             2 => file.extend([0xff, 0xfe, 0x00, n as u8 | 0x80]),
             3 => file.extend(vec![b'x'; 5000]),
             _ => file.extend(format!("10.0.0.{} - - \"GET /{n} HTTP/1.1\" 200", n % 256).bytes()),

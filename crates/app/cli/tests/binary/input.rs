@@ -78,21 +78,9 @@ fn partitions_that_were_added_are_known() {
 fn text_from_windows_is_read() {
     let dev = with_topic();
     let produced = dev.run_with("produce t -p 0 -K :", b"\xef\xbb\xbfk1:v1\r\nk2:v2\r\n");
-    assert!(
-        produced
-            .errors
-            .contains("every line ends with a carriage return"),
-        "{}",
-        produced.errors
-    );
-    assert!(
-        produced.errors.contains(r"use -D '\r\n'"),
-        "{}",
-        produced.errors
-    );
-    assert_eq!(dev.run("consume t -e -K =").text(), "k1=v1\r\nk2=v2\r\n");
+    assert_eq!(produced.errors, "");
+    assert_eq!(dev.run("consume t -e -K =").text(), "k1=v1\nk2=v2\n");
 
-    // The advice works, and without such line ends there is no warning.
     for (arguments, input) in [
         (r"-D \r\n", &b"\xef\xbb\xbfk3:v3\r\nk4:v4\r\n"[..]),
         ("", b"\xef\xbb\xbfk3:v3\nk4:v4\n"),
@@ -122,30 +110,27 @@ fn text_from_windows_is_read() {
 }
 
 #[test]
-fn single_carriage_returns_are_named_and_can_be_removed() {
+fn a_line_ends_before_its_carriage_return() {
     let dev = with_topic();
     let input = b"a\nb\r\n\r\nc\rd\r";
-    let warning = dev.run_with("produce t -p 0", input).errors;
-    assert!(
-        warning.contains("3 of 4 lines end with a carriage return")
-            && warning.contains("--strip-cr"),
-        "{warning}"
-    );
-    assert_eq!(dev.run("consume t -e -p 0").text(), "a\nb\r\n\r\nc\rd\r\n");
+    assert_eq!(dev.run_with("produce t -p 0", input).errors, "");
+    assert_eq!(dev.run("consume t -e -p 0").text(), "a\nb\n\nc\rd\n");
 
-    assert_eq!(dev.run_with("produce t -p 1 --strip-cr", input).errors, "");
-    assert_eq!(dev.run("consume t -e -p 1").text(), "a\nb\n\nc\rd\n");
+    assert_eq!(dev.run_with(r"produce t -p 1 -D \n", input).errors, "");
+    assert_eq!(dev.run("consume t -e -p 1").text(), "a\nb\r\n\r\nc\rd\r\n");
+
+    let refused = dev.run("produce t --strip-cr");
+    assert_eq!(refused.code, Some(2));
+    assert!(refused.errors.contains("was removed"), "{refused:?}");
 }
 
 #[test]
 fn lines_that_end_with_a_return_alone_are_shown_their_delimiter() {
     let dev = with_topic();
     let input = b"a\rb\r";
-    for line in ["produce t -p 0", "produce t -p 0 --strip-cr"] {
-        let warning = dev.run_with(line, input).errors;
-        assert!(warning.contains(r"-D '\r'"), "{warning}");
-        assert_eq!(warning.lines().count(), 1, "{warning}");
-    }
+    let warning = dev.run_with("produce t -p 0", input).errors;
+    assert!(warning.contains(r"-D '\r'"), "{warning}");
+    assert_eq!(warning.lines().count(), 1, "{warning}");
 
     assert_eq!(dev.run_with(r"produce t -p 1 -D \r", input).errors, "");
     assert_eq!(dev.run("consume t -e -p 1").text(), "a\nb\n");

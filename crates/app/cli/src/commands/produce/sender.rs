@@ -197,11 +197,10 @@ impl<'a> RecordSender<'a> {
         let splitter = Splitter::new(delimiter);
         let mut input = self.arguments.input().await?;
         let mut used = 0;
-        let strips_returns = self.arguments.strip_cr;
+        // A delimiter that is written means just those bytes.
+        let strips_returns = self.arguments.delimiter.is_none();
         // In JSON, a carriage return is white space.
         let is_json = self.arguments.json || self.encoders.value.is_some();
-        let sends_returns = delimiter == b"\n" && !is_json && !strips_returns;
-        let mut ends = LineEnds::default();
         let mut is_first = true;
 
         loop {
@@ -218,10 +217,7 @@ impl<'a> RecordSender<'a> {
                     self.check_length(input.buffered_len())?;
                     continue;
                 }
-                Step::End => {
-                    ends.warn_of_any(self.progress.records);
-                    return Ok(());
-                }
+                Step::End => return Ok(()),
             };
 
             // Only the last chunk lacks a newline, so this one is then the whole input.
@@ -232,10 +228,8 @@ impl<'a> RecordSender<'a> {
             if is_unsplit {
                 note!(
                     "warning: the input has carriage returns but no newline, so it is one record; \
-                     if they end its lines, use -D '\\r' without --strip-cr"
+                     if they end its lines, use -D '\\r'"
                 );
-            } else if sends_returns {
-                ends.add_lines(chunk);
             }
 
             let lines = splitter.split(chunk);
@@ -283,7 +277,7 @@ impl<'a> RecordSender<'a> {
             self.handed_over(used).await?;
             if !grew {
                 if template.is_text() {
-                    ends.warn_of_all(self.line, r"write `\r\n` in the format");
+                    ends.warn_of_all(self.line);
                 }
                 return Ok(());
             }
