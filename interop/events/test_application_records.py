@@ -426,3 +426,14 @@ def test_numeric_keys_and_defaults_are_read(topics, dev):
         ORIGINAL,
     )
     assert sorted(of_key(it.key()) for it in topics.output("vips_without_coupon")) == [0, 2, 4]
+
+
+def test_an_array_of_json_schema_keeps_all_digits(topics):
+    numbers = {"type": "array", "items": {"type": "number"}}
+    schema = Schema(json.dumps({"type": "object", "properties": {"ids": numbers}}), "JSON")
+    prefix = struct.pack(">bi", 0, topics.registry.register_schema("long_ids-value", schema))
+    topics.create("long_ids", 1)
+    topics.send("long_ids", (None, prefix + b'{"ids":[9007199254740993,0.10]}'))
+
+    topics.run("CREATE SOURCE long_ids FROM KAFKA")
+    assert topics.server.query("SELECT ids::text FROM long_ids") == [("{9007199254740993,0.10}",)]

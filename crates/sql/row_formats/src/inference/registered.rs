@@ -149,6 +149,9 @@ impl RegisteredPart {
         match converted.unwrap_or_else(|| connect_type(schema)) {
             // JSON Schema's `number` has any number of digits.
             Type::Float8 if self.format == RecordFormat::JsonSchema => Type::Numeric,
+            Type::Array(Type::Float8) if self.format == RecordFormat::JsonSchema => {
+                Type::Array(&Type::Numeric)
+            }
             kind => kind,
         }
     }
