@@ -7,6 +7,7 @@ mod call;
 pub mod definition;
 mod event_time;
 mod expression;
+mod foreign_clauses;
 mod from;
 mod group_by;
 mod lexer;

@@ -453,6 +453,31 @@ fn records_and_repeated_keys_give_no_wrong_answer() {
 }
 
 #[test]
+fn the_unit_of_an_interval_is_no_label() {
+    check("select interval '3' hours", "03:00:00");
+    check("select interval '1.5' hours", "01:30:00");
+    check("select interval '1.5' hour", "01:00:00");
+    check("select interval '2' week", "14 days");
+    check("select interval '5' milliseconds", "00:00:00.005");
+    check("select interval '1' quarter", "0A000");
+    check("select interval '1:30' minute_second", "0A000");
+
+    check("select interval '90 minutes' hours", "01:30:00");
+    check("select interval '3 months' quarter", "3 mons");
+    check("select interval '3' d", "00:00:03");
+}
+
+#[test]
+fn a_clause_of_another_dialect_is_no_alias() {
+    check("select a from t anti join t u using (a)", "0A000");
+    check("select a from t semi join t u using (a)", "0A000");
+    check("select count(*) from t partition (p0)", "0A000");
+
+    check("select count(*) from t as partition (p0)", "1000");
+    check("select anti.a from t anti join (select 7 a) u using (a)", "7");
+}
+
+#[test]
 fn calls_the_functions_of_persistent_queries() {
     ksql_plan::postgres::install();
 

@@ -108,6 +108,7 @@ impl Parser<'_> {
             }
         };
 
+        self.refuse_foreign_clause()?;
         self.refuse_match_recognize()?;
         let is_lookup = self.current_version()?;
         let may_mean_as_of = self.is_at_ambiguous_as_of();

@@ -16,6 +16,9 @@ pub(super) const MAX_TIME_PRECISION: i32 = 6;
 /// The units that can follow an interval, as in `INTERVAL '3' DAY`.
 const INTERVAL_FIELDS: &[&str] = &["year", "month", "day", "hour", "minute", "second"];
 
+/// Flink's units that the text of an interval cannot have.
+const UNSUPPORTED_UNITS: &[&str] = &["quarter", "quarters", "nanosecond", "nanoseconds"];
+
 /// The spellings that differ from the names in `pg_type`. A phrase comes before its prefixes.
 const SQL_NAMES: &[(&str, Type)] = &[
     ("boolean", Type::Bool),
@@ -168,19 +171,8 @@ impl Parser<'_> {
         let text = self.advance();
         let mut form = Form::Literal(Value::text(&text), Type::Unknown);
         if kind == Type::Interval
-            && let Some((unit, length)) = interval::unit(self.peek(0))
-            && unit == self.peek(0)
-            && INTERVAL_FIELDS.contains(&unit)
+            && let Some(interval) = self.interval_with_unit(&text, text_at)?
         {
-            self.position += 1;
-            self.refuse(&["to", "("])?;
-            let interval = Interval::parse(&text, unit).map_err(|error| error.at(text_at))?;
-            // Fields smaller than the unit are dropped, except for fractions of a second.
-            let interval = if unit == "second" {
-                interval
-            } else {
-                interval.truncated(length)
-            };
             form = Form::Literal(Value::Interval(interval), kind);
         }
 
@@ -188,6 +180,49 @@ impl Parser<'_> {
         self.node(Form::Cast(kind, modifier), vec![literal], at)
             .map(Some)
     }
+
+    /// Reads the unit after the text of an interval, if one comes next, and returns the interval.
+    ///
+    /// PostgreSQL takes `HOURS` in `INTERVAL '3' HOURS` for a label, and the number for seconds.
+    /// Flink and Spark take it for the unit. It stays a label if the text has units of its own.
+    fn interval_with_unit(&mut self, text: &str, text_at: usize) -> Result<Option<Interval>> {
+        let word = self.peek(0);
+        let is_field = INTERVAL_FIELDS.contains(&word);
+        let is_number = text.trim().parse::<f64>().is_ok();
+        if is_pair_of_fields(word) || (is_number && UNSUPPORTED_UNITS.contains(&word)) {
+            let error = error!(
+                FEATURE_NOT_SUPPORTED,
+                "the unit {} of an interval is not supported",
+                word.to_ascii_uppercase()
+            );
+            return Err(error
+                .at(self.at())
+                .with_hint("Write the units in the text, as in INTERVAL '3 months 2 seconds'."));
+        }
+
+        // A single letter, such as `d`, is a common label.
+        let is_unit = is_field || (is_number && word.len() > 1);
+        let Some((unit, length)) = interval::unit(word).filter(|_| is_unit) else {
+            return Ok(None);
+        };
+        self.position += 1;
+        self.refuse(&["to", "("])?;
+
+        // PostgreSQL drops what is smaller than a field, except for fractions of a second.
+        let interval = Interval::parse(text, unit).map_err(|error| error.at(text_at))?;
+        if is_field && unit != "second" {
+            return Ok(Some(interval.truncated(length)));
+        }
+        Ok(Some(interval))
+    }
+}
+
+/// Whether it is one of MySQL's units such as `MINUTE_SECOND`.
+fn is_pair_of_fields(word: &str) -> bool {
+    word.split_once('_').is_some_and(|(first, last)| {
+        INTERVAL_FIELDS.contains(&first)
+            && (INTERVAL_FIELDS.contains(&last) || last == "microsecond")
+    })
 }
 
 /// Encodes the numbers after a type's name as PostgreSQL's type modifier.
