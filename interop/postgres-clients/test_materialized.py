@@ -271,7 +271,7 @@ class Materialized(Case):
         self.assertEqual(flushed("scaled"), [(300,)])
 
         self.fails("2BP01", "public.scaled", sql, "DROP FUNCTION scale_up")
-        sql(factor("UNIX_TIMESTAMP()"))
+        sql(factor("CAST(UNIX_DATE() AS BIGINT)"))
         self.fails("0A000", "changes from call to call", sql, view)
 
     def test_wrong_options_and_foreign_topics_are_refused(self) -> None:

@@ -173,7 +173,8 @@ class Views(Case):
             CREATE SCHEMA diary;
             CREATE TABLE diary.days (id INT PRIMARY KEY, n BIGINT)
                 WITH (KAFKA_TOPIC='diary-days', FORMAT='JSON', PARTITIONS=1);
-            CREATE FUNCTION diary.start(n BIGINT) RETURNS TIMESTAMP RETURN FROM_UNIXTIME(n);
+            CREATE FUNCTION diary.start(n BIGINT) RETURNS TIMESTAMP
+                RETURN CAST('1970-01-01T00:00:00' AS TIMESTAMP);
             CREATE FUNCTION diary.age(n BIGINT) RETURNS BIGINT
                 RETURN EXTRACT(YEAR FROM diary.start(n))""")
         query = "SELECT diary.age(0), pg_get_indexdef('diary.days_pkey'::regclass, 0, true)"

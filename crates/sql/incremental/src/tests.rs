@@ -307,12 +307,12 @@ fn keys_are_inferred() {
 
 #[test]
 fn what_cannot_be_maintained_is_refused_with_the_reason() {
-    // `unix_timestamp` is a function of ksqlDB's dialect.
+    // `unix_date` is a function of ksqlDB's dialect.
     ksql_plan::postgres::install();
 
     for (sql, reason) in [
         ("SELECT random()", "changes from call to call"),
-        ("SELECT unix_timestamp()", "changes from call to call"),
+        ("SELECT unix_date()", "changes from call to call"),
         ("SELECT current_user", "depends on the session"),
         ("SELECT n::regclass FROM users", "depends on the catalog"),
         ("SELECT $1::int", "parameters"),

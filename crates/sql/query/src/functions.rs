@@ -31,6 +31,7 @@ pub(crate) mod json_records;
 mod json_search;
 mod like;
 mod logarithm;
+pub(crate) mod namesakes;
 mod number_format;
 mod number_input;
 mod quoting;

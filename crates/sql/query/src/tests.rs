@@ -474,7 +474,10 @@ fn a_clause_of_another_dialect_is_no_alias() {
     check("select count(*) from t partition (p0)", "0A000");
 
     check("select count(*) from t as partition (p0)", "1000");
-    check("select anti.a from t anti join (select 7 a) u using (a)", "7");
+    check(
+        "select anti.a from t anti join (select 7 a) u using (a)",
+        "7",
+    );
 }
 
 #[test]
@@ -486,8 +489,106 @@ fn calls_the_functions_of_persistent_queries() {
         "EXAMPLE.ORG",
     );
     check("select parse_date('x', 'yyyy')", "22000");
-    check("select from_days('1')", "1970-01-02");
+    check("select datetostring('1', 'yyyy-MM-dd')", "1970-01-02");
     check("select ucase(1, 2)", "42883");
+}
+
+#[test]
+fn calls_with_another_result_in_other_systems_are_refused() {
+    ksql_plan::postgres::install();
+
+    // Each call comes with a spelling that is taken, and with its result.
+    for (call, rewrite, expected) in [
+        (
+            "regexp_extract('id=7', 'id=([0-9]+)', 1)",
+            "(regexp_match('id=7', 'id=([0-9]+)'))[1]",
+            "7",
+        ),
+        (
+            "regexp_extract_all('1 2', '([0-9])')",
+            "array(select (regexp_matches('1 2', '([0-9])', 'g'))[1])",
+            "{1,2}",
+        ),
+        ("split('a|b', '|')", "split('a,b', ',')", "{a,b}"),
+        ("mask('Ab 1')", "mask('Ab 1', 'X', 'x', 'n', '-')", "Xx-n"),
+        (
+            "slice(array[5, 6, 7], 2, 2)",
+            "(array[5, 6, 7])[2:2]",
+            "{6}",
+        ),
+        (
+            "array_concat(array[1], array[2])",
+            "array_cat(array[1], array[2])",
+            "{1,2}",
+        ),
+        ("array_contains(array[1], 1)", "1 = any (array[1])", "t"),
+        (
+            "array_join(array['a', null], '-')",
+            "array_to_string(array['a', null], '-')",
+            "a",
+        ),
+        (
+            "array_sort(array[2, 1])",
+            "array_sort(array[2, 1], 'ASC')",
+            "{1,2}",
+        ),
+        (
+            "json_value('[4]', '$[0]')",
+            "extractjsonfield('[4]', '$[0]')",
+            "4",
+        ),
+        (
+            "json_keys('{}')",
+            "array(select json_object_keys('{}'::json))",
+            "{}",
+        ),
+        (
+            "from_unixtime(60::bigint)",
+            "to_timestamp(60)",
+            "1970-01-01 00:01:00+00",
+        ),
+        (
+            "unix_timestamp(timestamp '1970-01-02')",
+            "floor(extract(epoch from timestamp '1970-01-02'))::bigint",
+            "86400",
+        ),
+        ("from_days(1)", "date '1970-01-01' + 1", "1970-01-02"),
+        (
+            "week(date '2026-01-04')",
+            "extract(week from date '2026-01-04')",
+            "1",
+        ),
+        (
+            "date_format(timestamp '2026-01-31', '%Y')",
+            "date_format(timestamp '2026-01-31', 'yyyy')",
+            "2026",
+        ),
+        (
+            "year(20260131::bigint)",
+            "year(timestamptz '2026-01-31')",
+            "2026",
+        ),
+        ("log2(8::float8)", "log(2, 8::numeric)::int", "3"),
+    ] {
+        check(&format!("select {call}"), "0A000");
+        check(&format!("select {rewrite}"), expected);
+    }
+}
+
+#[test]
+fn a_function_of_ksqldb_does_not_ignore_the_time_zone() {
+    ksql_plan::postgres::install();
+    let in_paris = Options {
+        zone: Zone::parse("Europe/Paris").unwrap(),
+        ..options()
+    };
+    let error_of = |sql: &str| {
+        let prepared = prepare(sql, &[], &Numbers::default(), &in_paris);
+        prepared.err().map(|error| error.code().0)
+    };
+
+    assert_eq!(error_of("select hour(now())"), Some("0A000"));
+    assert_eq!(error_of("select hour(now()::timestamp)"), None);
 }
 
 #[test]

@@ -139,6 +139,11 @@ impl<'a> Binder<'a> {
             && let Some(function) =
                 functions::guest::find(self.catalog.streaming_functions(), name, &arguments)
         {
+            // A stored view has passed this check, or is older and keeps its results.
+            if self.view_inputs.is_none() {
+                functions::namesakes::refuse_ambiguous(&function, &arguments, self.options)?;
+            }
+
             self.catalog.note_streaming_call(name);
             overloads = vec![Arc::new(function)];
         }
