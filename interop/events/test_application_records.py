@@ -353,12 +353,18 @@ def test_upserts_keep_their_schemas_and_their_partitions(topics):
     )
     topics.run("DELETE FROM items WHERE id > 2; UPDATE items SET amount = 0.5 WHERE id = 2")
 
+    with pytest.raises(psycopg.Error, match=r"0\.5 cannot be written"):
+        topics.output("stock")
+    assert "0.5 cannot be written" in topics.server.query("SHOW REJECTED ROWS FROM stock")[0][3]
+
+    topics.run("UPDATE items SET amount = 3 WHERE id = 2")
     records = topics.output("stock")
     assert all(it.partition() == murmur2(it.key(), 2) for it in records)
-    assert [(it.key(), it.value()) for it in latest(records)] == [
-        (key_id + b"\x02", first + b"\x02")
+    assert all(it.value() for it in records if it.key() == key_id + b"\x04")
+    assert sorted((it.key(), it.value()) for it in latest(records)) == [
+        (key_id + b"\x02", first + b"\x02"),
+        (key_id + b"\x04", first + b"\x06"),
     ]
-    assert "0.5 cannot be written" in topics.server.query("SHOW REJECTED ROWS FROM stock")[0][3]
 
 
 def test_a_sink_that_rewrites_records_says_so(topics):

@@ -283,6 +283,75 @@ def test_results_that_change_are_upserts(clicks):
     assert min(it.key() for it in latest(clicks.output())) == b"city 5"
 
 
+def totals(clicks, name):
+    """Returns all that a consumer gets, as pairs of a city and its total or None."""
+    records = read(clicks.kafka, f"{clicks.name}_{name}")
+    rows = [(json.loads(it.key()), it.value() and json.loads(it.value())) for it in records]
+    return [(key["city"], value and value["total"]) for key, value in rows]
+
+
+@pytest.mark.parametrize("kind", ["sink", "view"])
+@pytest.mark.parametrize("remedy", ["correction", "replacement", "skip"])
+def test_a_total_is_withheld_while_a_row_fails(clicks, kind, remedy):
+    def define(divisor, options=""):
+        query = f"""SELECT city, sum(price) AS total, max(price / {divisor}) AS dearest
+            FROM {{0}}_packs GROUP BY city"""
+        if kind == "sink":
+            clicks.sink(query, options)
+            return
+
+        all_options = ", ".join(filter(None, ["kafka_topic = '{0}_out'", options]))
+        clicks.query(
+            f"CREATE OR REPLACE MATERIALIZED VIEW {{0}}_out WITH ({all_options}) AS {query}"
+        )
+
+    clicks.query("CREATE TABLE {0}_packs (id int PRIMARY KEY, city text, price int, pieces int)")
+    clicks.query(
+        "INSERT INTO {0}_packs VALUES (1, 'Bern', 10, 1), (2, 'Bern', 90, 1), (3, 'Oslo', 5, 1)"
+    )
+    define("pieces")
+    clicks.output()
+    whole = totals(clicks, "out")
+    assert dict(whole) == {"Bern": 100, "Oslo": 5}
+
+    clicks.query("UPDATE {0}_packs SET pieces = 0 WHERE id = 2")
+    clicks.query("UPDATE {0}_packs SET city = 'Rome' WHERE id = 3")
+    with pytest.raises(psycopg.errors.DivisionByZero):
+        clicks.output()
+    assert totals(clicks, "out") == whole
+
+    if remedy == "correction":
+        clicks.query("UPDATE {0}_packs SET pieces = 2 WHERE id = 2")
+    elif remedy == "replacement":
+        define("nullif(pieces, 0)")
+    else:
+        define("pieces", "on_error = 'skip'")
+    clicks.output()
+
+    published = totals(clicks, "out")
+    bern = 10 if remedy == "skip" else 100
+    assert dict(published) == {"Bern": bern, "Oslo": None, "Rome": 5}
+    assert {total for city, total in published if city == "Bern"} == {100, bern}
+    clicks.query("DROP TABLE {0}_packs CASCADE")
+
+
+def test_upserts_skip_a_record_of_a_stream_without_a_rebuild(clicks):
+    query = "SELECT who, sum(100 / ms) AS total FROM {0} GROUP BY who"
+    clicks.send('{"who": 1, "ms": 10}')
+    clicks.sink(query)
+    clicks.output()
+
+    clicks.send('{"who": 1, "ms": 0}', partition=0)
+    clicks.send('{"who": 1, "ms": 20}', partition=0)
+    with pytest.raises(psycopg.errors.DivisionByZero, match="on_error = 'skip'"):
+        clicks.output()
+    assert [it["total"] for it in values(read(clicks.kafka, f"{clicks.name}_out"))] == [10]
+
+    clicks.command("topic", "empty", clicks.name, "--yes")
+    clicks.sink(query, "on_error = 'skip'")
+    assert [it["total"] for it in values(clicks.output())] == [10, 15]
+
+
 def test_a_key_of_plain_numeric_is_refused_with_advice_that_works(clicks):
     clicks.query("CREATE TABLE {0}_prices (id numeric PRIMARY KEY, price int)")
     clicks.query("INSERT INTO {0}_prices VALUES (1.0, 5), (2, 7)")

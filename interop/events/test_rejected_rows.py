@@ -166,7 +166,8 @@ def test_a_lookup_is_retried_with_the_present_tables(clicks):
 def test_upserts_have_no_rejected_row_once_a_replacement_has_counted_it(dev, clicks):
     clicks.add(1)
     clicks.sink("SELECT who, sum(1 / ms) FROM {0} GROUP BY who")
-    clicks.output()
+    with pytest.raises(psycopg.errors.DivisionByZero):
+        clicks.output()
     assert "has rejected 1 row" in findings(dev)
 
     clicks.sink("SELECT who, sum(1 / (ms + 1)) FROM {0} GROUP BY who")

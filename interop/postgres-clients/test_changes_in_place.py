@@ -54,7 +54,9 @@ class Sales:
         return warnings
 
     def age(self) -> None:
-        self.server.query(f"FLUSH {self.view}")
+        # A view with a failing row has read all records too.
+        with suppress(psycopg.errors.DivisionByZero):
+            self.server.query(f"FLUSH {self.view}")
         expire(self.dev, self.name)
 
     def rows(self) -> Counter:

@@ -526,7 +526,9 @@ class TestEverydayFiles:
             "CREATE INDEX by_x ON public.shown (x);",
             "COMMENT ON MATERIALIZED VIEW public.shown IS 'Shares';",
         ]
-        dev.psql("FLUSH shown", "ALTER MATERIALIZED VIEW shares SKIP RECORD 'lots-0@1'", *additions)
+        with pytest.raises(psycopg.errors.DivisionByZero):
+            dev.query("FLUSH shown")
+        dev.psql("ALTER MATERIALIZED VIEW shares SKIP RECORD 'lots-0@1'", *additions)
         expire(dev, "lots")
         assert file.apply() == []
 

@@ -106,14 +106,16 @@ def test_only_a_pull_query_for_all_rows_fails_with_its_view(dev: Dev) -> None:
         request = {"ksql": f"SELECT * FROM v {rest};"}
         return json.loads(fetch(dev.addresses["sql"] + "/query", request))[1:]
 
-    dev.query(f"{VIEW} SELECT id, 6 / (2 - id) AS share FROM t")
+    dev.query(f"{VIEW} SELECT id, 6 / (3 - id) AS share FROM t")
+    dev.query("UPDATE t SET id = 3 WHERE id = 1")
+    dev.query("FLUSH")
     assert pull("")[0]["errorMessage"]["sqlState"] == "22012"
-    assert pull("WHERE id = 1")[0]["row"]["columns"] == [1, 6]
-    until(lambda: "division by zero" in str(pull("WHERE id = 2")))
+    until(lambda: "division by zero" in str(pull("WHERE id = 3")))
 
-    dev.query("DELETE FROM t WHERE id = 1")
+    # A lookup has the last whole result, until the row is gone.
+    assert pull("WHERE id = 1")[0]["row"]["columns"] == [1, 3]
+    dev.query("DELETE FROM t WHERE id = 3")
     until(lambda: "row" not in pull("WHERE id = 1")[0])
-    assert pull("")[0]["errorMessage"]["sqlState"] == "22012"
 
 
 def test_a_push_query_outlasts_all_but_a_lost_column(dev: Dev) -> None:
@@ -123,14 +125,14 @@ def test_a_push_query_outlasts_all_but_a_lost_column(dev: Dev) -> None:
     create = f"{VIEW} SELECT id, 6 / (2 - id) AS share FROM t"
     dev.query(create)
     messages = lines(dev, "SELECT * FROM v EMIT CHANGES;", "warnings=true")
-    read_up_to("may be missing: division by zero")
-    dev.query("INSERT INTO t VALUES (3)")
+    read_up_to("may be out of date: division by zero")
+    dev.query("UPDATE t SET id = 3 WHERE id = 2")
     read_up_to("[3, -6]")
 
     dev.query("DROP MATERIALIZED VIEW v")
     read_up_to("has been dropped")
     dev.query(create)
-    dev.query("UPDATE t SET id = 4 WHERE id = 2")
+    dev.query("UPDATE t SET id = 4 WHERE id = 3")
     read_up_to("[4, -3]")
 
     dev.query(create.replace("share", "part"))

@@ -317,7 +317,8 @@ def test_a_sink_keeps_the_error_of_its_view_while_changes_expire(dev, tmp_path):
 
     # Each failed round doubles the sink's backoff, so it reads nothing during the pause.
     dev.query("INSERT INTO parts VALUES (4, 0)")
-    dev.query("FLUSH shares")
+    with pytest.raises(psycopg.errors.DivisionByZero):
+        dev.query("FLUSH shares")
     until(lambda: "has 1 row for" in doctor(dev.addresses["kafka"], dev.addresses["sql"]))
     for _ in range(5):
         assert "division by zero" in str(dev.query("CHECK SINK waiting"))

@@ -3,6 +3,7 @@
 //! Every server does all of it, so each job must be harmless when two do it at once. What a job
 //! cannot mend becomes a problem in the health view, until a later round no longer finds it.
 mod cascades;
+mod confirmation;
 mod discarded_totals;
 mod dropped_views;
 mod erasure_ledger;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 
 /// Starts the jobs, which end with the server.
 pub fn start(relations: &Arc<Relations>, problems: &Arc<Problems>) {
+    job::spawn(confirmation::Confirmation, relations, problems);
     job::spawn(stalled_views::StalledViews, relations, problems);
     job::spawn(table_checks::TableChecks::default(), relations, problems);
     job::spawn(table_return::TableReturn::default(), relations, problems);

@@ -22,6 +22,10 @@ pub(crate) enum Area {
     Chunks = 7,
     /// The further pieces of large chunks and messages.
     Pieces = 8,
+    /// The failures that are no warnings. It is in the chunks.
+    Errors = 9,
+    /// The records that the view's topic gets when no error is left. It is in the chunks.
+    Withheld = 10,
 }
 
 impl Area {

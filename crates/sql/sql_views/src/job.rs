@@ -9,7 +9,10 @@ use parking_lot::Mutex;
 use query::Value;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 use streams::{BoxError, InputRecord, State, WorkerContext, WorkerInput};
 use table::{PinnedCodec, TableId};
@@ -54,6 +57,10 @@ pub struct ViewJob {
     pub is_frozen: bool,
     /// Whether failing rows are a warning for its readers, and not an error.
     pub skips_errors: bool,
+    /// Is set once no release can come back that would forget withheld changes.
+    pub is_upgrade_confirmed: Arc<AtomicBool>,
+    /// Set for a sink of upserts.
+    pub skip_choice: Option<SkipChoice>,
     /// When a person last accepted its unconfirmed lookups, in milliseconds since 1970, or 0.
     pub lookups_accepted_ms: i64,
     /// The records whose errors are only a warning, each as `TOPIC-PARTITION@OFFSET`.
@@ -82,6 +89,10 @@ pub struct ViewJob {
     pub backlogs: Arc<super::BacklogQueue>,
 }
 
+/// Tells whether the present statement of a sink accepts results without its failing rows. A sink
+/// is not changed in place, and a rebuild for that choice could need records that have expired.
+pub type SkipChoice = Box<dyn Fn() -> bool + Send + Sync>;
+
 /// Writes the keys and the values of a view's topic.
 pub trait TopicEncoder: Send + Sync {
     /// Returns the record's key for the columns of a row's key.
@@ -107,6 +118,16 @@ impl ViewJob {
             Destination::View(_) => None,
             Destination::Sink(sink) => Some(sink),
         }
+    }
+
+    /// Whether it is a sink whose upserts go out although rows fail.
+    pub(crate) fn has_chosen_skipping(&self) -> bool {
+        self.skip_choice.as_ref().is_some_and(|skips| skips())
+    }
+
+    /// Whether an error must keep its changes from its topic.
+    pub(crate) fn withholds_results(&self) -> bool {
+        !self.plan.emits() && self.is_upgrade_confirmed.load(Relaxed) && !self.has_chosen_skipping()
     }
 
     /// Returns how far an earlier generation has emitted the events of a source.

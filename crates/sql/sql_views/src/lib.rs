@@ -34,6 +34,8 @@
 //! - A commit can come at any point of an epoch, because the checkpoint stores where it stands.
 //! - A worker sends all copies of a barrier in one transaction, and passes it only when it has
 //!   everybody's. So in every inbox, the messages of an epoch lie behind all of the one before.
+//! - At a marker without errors, the view's topic has the rows of the result log. With errors, it keeps
+//!   those of the last marker that had none.
 //! - A generation publishes nothing before its backfill is complete and its predecessor is fenced.
 //!   It then writes only what differs from the log.
 #![warn(missing_docs)]
@@ -94,8 +96,8 @@ pub use event_time::{EventTimeJob, LateRecord, ListEnds, Stall, TimedSource};
 pub use growth::Growth;
 pub use job::{
     Decoded, Destination, EncodedRow, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd,
-    MakeDecoder, RowDecoder, SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource,
-    TopicEncoder, ViewJob,
+    MakeDecoder, RowDecoder, SharedTicks, SkipChoice, SourceFormat, SourceRow, TableHorizon,
+    TableSource, TopicEncoder, ViewJob,
 };
 pub use journal_feed::JournalFeed;
 pub use limits::{OutputLimits, TopicLimits};

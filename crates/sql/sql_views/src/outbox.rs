@@ -189,7 +189,10 @@ impl Outbox {
             return Ok(());
         }
         // A generation that is being replaced must get to the end of its epoch.
-        if !job.skips_errors && job.sink().is_some_and(|it| !it.is_draining) {
+        let stops = job
+            .sink()
+            .is_some_and(|it| it.stops_at_bad_record && !it.is_draining);
+        if stops && !job.skips_errors {
             return Err(Error::BadRecord(rejection.describe(job)));
         }
 

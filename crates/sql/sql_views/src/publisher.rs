@@ -1,16 +1,18 @@
 //! Writes the results of a view to its topic and its result log.
 //!
-//! Usually each change is written as it comes. Those of partial epochs are staged in the store, so
-//! after the backfill that has the whole result. The first publication compares it with what
-//! earlier generations have left, whether they stopped within an epoch or not. If they have left
-//! nothing, there is nothing to compare, and the first result too is written as it comes.
+//! The changes of an epoch wait in memory for its end, because only that tells whether a row fails.
+//! Those of partial epochs are staged in the store, as are all that a commit finds in memory. So
+//! after the backfill the store has the whole result.
+//!
+//! The first publication compares it with what earlier generations have left, whether they stopped
+//! within an epoch or not. If they have left nothing, the first result too takes the short way.
 //!
 //! A change takes one of two ways:
 //!
 //! ```text
 //!           its epoch will be published, nothing is staged,
 //!           and the log has only what this generation knows
-//! accept ─┬─────────────────────────────────────────────────────────► topic and result log
+//! accept ─┬─► pending ──────────────────────────────────────────────► topic and result log
 //!         │ otherwise                                                     ▲
 //!         └─► staged ─► publish: 1. deletes the rows that only ───────────┤
 //!                                   earlier generations had               │
@@ -19,15 +21,20 @@
 //! ```
 //!
 //! Only a publication that finds the rows of earlier generations has the first step. It also leaves
-//! out each staged row that the log has already.
+//! out each staged row that the log has already. While a row fails, only the log gets the changes
+//! ([`withholding`]).
 mod rewrite;
+mod withholding;
 
 use super::{
     encoding::{Area, split_number, write_number},
     error::{Error, Result},
     job::ViewJob,
     marker::CoveringMarker,
-    results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, ROW, ResultChange},
+    results::{
+        FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, ROW, ResultChange,
+        failure_change, unwritable_key, withheld_public_key,
+    },
     store::{Context, successor},
     trunk::TrunkWriter,
 };
@@ -35,13 +42,15 @@ use bytes::Bytes;
 use client::partition_for_key;
 use incremental::{Coverage, State};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 use streams::{
     Headers, OutputRecord, Partitioning,
     backend::{Backend, Entry, Order},
 };
 
 const PAGE_ENTRIES: usize = 256;
+/// Larger epochs are staged.
+const MAX_PENDING_BYTES: usize = 4 << 20;
 /// Lies behind all keys of the log.
 const END: &[u8] = &[u8::MAX];
 
@@ -51,6 +60,17 @@ pub(crate) struct Publisher {
     /// The last epoch that was published; 0 before the first.
     pub published: u64,
     pub failing_rows: i64,
+    /// Whether it has seen the upgrade confirmed. A server that starts may not know that yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    may_withhold: bool,
+    /// Whether the records for the topic go to the store.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_withholding: bool,
+    /// The changes that wait in memory for the end of their epoch, in their order.
+    #[serde(skip)]
+    pending: Vec<Vec<u8>>,
+    #[serde(skip)]
+    pending_bytes: usize,
     has_staged: bool,
     /// Whether it has found the log empty, after earlier generations were fenced.
     #[serde(default)]
@@ -85,6 +105,8 @@ impl Publisher {
         is_final: bool,
         context: &mut Context<'_, '_>,
     ) -> Result<()> {
+        self.may_withhold |= !job.plan.emits() && job.is_upgrade_confirmed.load(Relaxed);
+
         let change = ResultChange::read(bytes).ok_or(Error::Damaged)?;
         if let [FAILURE, origin, ..] = change.key
             && *origin != FailureOrigin::SkippedRecords as u8
@@ -97,6 +119,15 @@ impl Publisher {
             return Ok(());
         }
 
+        // A row that a sink can write or delete ends the failure of its earlier value.
+        if self.failing_rows > 0 && job.sink().is_some() && change.key.starts_with(&[ROW]) {
+            let key = unwritable_key(change.key);
+            if context.get(&Area::Failures.key(0, &key))?.is_some() {
+                let deletion = failure_change(&key, None::<&Failure>);
+                self.accept(job, &deletion, is_final, context)?;
+            }
+        }
+
         let is_next = is_final && !self.has_staged;
         if is_next
             && !self.knows_log()
@@ -107,11 +138,31 @@ impl Publisher {
                     .scan(Bytes::new(), Bytes::from_static(END), Order::Ascending);
             self.began_empty = entries.next().is_none();
         }
-        if is_next && self.knows_log() {
-            self.write(job, change, context);
+        if is_next && self.knows_log() && self.pending_bytes < MAX_PENDING_BYTES {
+            self.pending_bytes += bytes.len();
+            self.pending.push(bytes.to_vec());
             return Ok(());
         }
 
+        self.stage_pending(context)?;
+        self.stage(bytes, context)
+    }
+
+    /// Moves the changes from memory to the store. It must precede each commit.
+    pub(crate) fn stage_pending(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
+        for bytes in self.take_pending() {
+            self.stage(&bytes, context)?;
+        }
+        Ok(())
+    }
+
+    fn take_pending(&mut self) -> Vec<Vec<u8>> {
+        self.pending_bytes = 0;
+        std::mem::take(&mut self.pending)
+    }
+
+    fn stage(&mut self, bytes: &[u8], context: &mut Context<'_, '_>) -> Result<()> {
+        let change = ResultChange::read(bytes).ok_or(Error::Damaged)?;
         self.has_staged = true;
         let is_needed = self.knows_log() || !change.value.is_empty();
         let staged = is_needed.then_some(bytes);
@@ -151,6 +202,13 @@ impl Publisher {
             return Ok(true);
         }
 
+        let is_failing = self.is_failing(job, context)?;
+        self.is_withholding |= is_failing;
+        for bytes in self.take_pending() {
+            let change = ResultChange::read(&bytes).ok_or(Error::Damaged)?;
+            self.write(job, change, context)?;
+        }
+
         let is_first = self.published == 0;
         let earlier = job
             .gate
@@ -167,6 +225,13 @@ impl Publisher {
             self.has_staged = !self.write_staged(job, earlier, context)?;
             return Ok(false);
         }
+
+        if self.is_withholding && !is_failing {
+            self.is_withholding = !self.release(job, context)?;
+            return Ok(false);
+        }
+        // A sink can take back its choice to skip in the middle of a release.
+        self.cursor.clear();
 
         if std::mem::take(&mut self.needs_marker) || is_first {
             // Nobody must wait for a frozen view to catch up.
@@ -203,6 +268,12 @@ impl Publisher {
         let entries = page(earlier.scan(from, Bytes::from_static(END), Order::Ascending))?;
 
         for (key, value) in &entries {
+            self.cursor = successor(key);
+            if let Some(public_key) = withheld_public_key(key) {
+                self.inherit_withheld(job, public_key, context)?;
+                continue;
+            }
+
             let staged = context.get(&self.staged_key(key))?;
             let new = staged.as_deref().and_then(ResultChange::read);
             let public_key: &[u8] = if key.starts_with(&[ROW]) {
@@ -214,9 +285,8 @@ impl Publisher {
             if new.is_none_or(|new| new.public_key != public_key) {
                 let gone = new.is_none().then_some(&key[..]);
                 let deletion = ResultChange::deletion(gone, public_key);
-                self.write(job, deletion, context);
+                self.write(job, deletion, context)?;
             }
-            self.cursor = successor(key);
         }
         Ok(entries.is_empty())
     }
@@ -234,8 +304,9 @@ impl Publisher {
         for (key, value) in &entries {
             let change = ResultChange::read(value).ok_or(Error::Damaged)?;
             let logged = earlier.map_or(Ok(None), |log| log.get(change.key));
-            if logged.map_err(Error::Host)?.as_deref() != Some(change.value) {
-                self.write(job, change, context);
+            let is_logged = logged.map_err(Error::Host)?.as_deref() == Some(change.value);
+            if !is_logged || self.is_withheld(change.public_key, context)? {
+                self.write(job, change, context)?;
             }
             context.delete(key)?;
             self.cursor = successor(change.key);
@@ -243,36 +314,34 @@ impl Publisher {
         Ok(entries.is_empty())
     }
 
-    fn write(&mut self, job: &ViewJob, change: ResultChange<'_>, context: &mut Context<'_, '_>) {
+    fn write(
+        &mut self,
+        job: &ViewJob,
+        change: ResultChange<'_>,
+        context: &mut Context<'_, '_>,
+    ) -> Result<()> {
         debug_assert!(
             !self.is_blocked(job),
             "a generation writes a result only after its predecessor is fenced"
         );
+        self.needs_marker = true;
 
-        let value = |bytes| (!change.value.is_empty()).then(|| Bytes::copy_from_slice(bytes));
+        let is_deletion = change.value.is_empty();
         if !change.key.is_empty() {
             let key = Bytes::copy_from_slice(change.key);
-            context
-                .task
-                .write(&job.result_log, key, value(change.value));
+            let value = (!is_deletion).then(|| Bytes::copy_from_slice(change.value));
+            context.task.write(&job.result_log, key, value);
+        }
+        if change.public_key.is_empty() {
+            return Ok(());
         }
 
-        if !change.public_key.is_empty() {
-            let partition = match job.sink().and_then(|it| it.upsert_partitions) {
-                Some(count) => Partitioning::To(partition_for_key(change.public_key, count) as i32),
-                None => Partitioning::ByKey,
-            };
-            let record = OutputRecord {
-                topic: Arc::clone(&job.topic),
-                partition,
-                timestamp: context.task.wall_time(),
-                key: Some(Bytes::copy_from_slice(change.public_key)),
-                value: value(change.public_value),
-                headers: Headers::default(),
-            };
-            context.task.write_records([record]);
+        let public_value = (!is_deletion).then_some(change.public_value);
+        if self.is_withholding {
+            return withholding::withhold(job, change.public_key, public_value, context);
         }
-        self.needs_marker = true;
+        write_public(job, change.public_key, public_value, context);
+        Ok(())
     }
 
     fn count_failure(
@@ -285,10 +354,14 @@ impl Publisher {
             self.failing_rows -= split_number(&mut &stored[..]).ok_or(Error::Damaged)?;
         }
         if change.value.is_empty() {
+            self.note_error(change.key, false, context)?;
             return Ok(context.delete(&key)?);
         }
 
-        let Failure { count, .. } = serde_json::from_slice(change.value)?;
+        let Failure {
+            count, is_warning, ..
+        } = serde_json::from_slice(change.value)?;
+        self.note_error(change.key, !is_warning, context)?;
         self.failing_rows += count;
         let mut stored = Vec::new();
         write_number(count, &mut stored);
@@ -299,6 +372,23 @@ impl Publisher {
     fn staged_key(&self, key: &[u8]) -> Vec<u8> {
         Area::Staged.key(self.published as usize, key)
     }
+}
+
+/// Writes a record to the view's topic.
+fn write_public(job: &ViewJob, key: &[u8], value: Option<&[u8]>, context: &mut Context<'_, '_>) {
+    let partition = match job.sink().and_then(|it| it.upsert_partitions) {
+        Some(count) => Partitioning::To(partition_for_key(key, count) as i32),
+        None => Partitioning::ByKey,
+    };
+    let record = OutputRecord {
+        topic: Arc::clone(&job.topic),
+        partition,
+        timestamp: context.task.wall_time(),
+        key: Some(Bytes::copy_from_slice(key)),
+        value: value.map(Bytes::copy_from_slice),
+        headers: Headers::default(),
+    };
+    context.task.write_records([record]);
 }
 
 fn page(entries: impl Iterator<Item = Entry>) -> Result<Vec<(Bytes, Bytes)>> {

@@ -33,6 +33,9 @@ pub struct Report {
     pub result_bytes: i64,
     /// The rows for which the query fails. Only worker 0 knows them.
     pub failing_rows: i64,
+    /// Whether its topic keeps an earlier result, because rows fail. Only worker 0 knows it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_withholding: bool,
     /// The records that it could not read, or only in part.
     pub skipped_records: i64,
     /// For each source, the records with a value that it has read, if that is a stream.

@@ -24,6 +24,8 @@ pub(crate) enum FailureOrigin {
     SkippedRecords = 3,
     /// Also those of the views below.
     LateRows = 4,
+    /// No failure of its own, but a key of the view's topic whose change an error withholds.
+    WithheldKey = 5,
 }
 
 impl FailureOrigin {
@@ -35,6 +37,16 @@ impl FailureOrigin {
 /// Returns the key of the failure of one record. Those of other failures go on with a SQLSTATE.
 pub(crate) fn record_key(record: &str) -> Vec<u8> {
     FailureOrigin::Operator.key(format!("@{record}").as_bytes())
+}
+
+/// Returns the key of the failure of a row that a sink cannot write. `row_key` is that in the log.
+pub(crate) fn unwritable_key(row_key: &[u8]) -> Vec<u8> {
+    FailureOrigin::Operator.key(&[&b"!"[..], row_key].concat())
+}
+
+/// Returns the key in the view's topic, if a key of the log notes that its change is withheld.
+pub(crate) fn withheld_public_key(key: &[u8]) -> Option<&[u8]> {
+    key.strip_prefix(&[FAILURE, FailureOrigin::WithheldKey as u8])
 }
 
 /// Returns the record that the key of a failure names, as `TOPIC-PARTITION@OFFSET`, or a row's id.

@@ -28,6 +28,8 @@ pub struct SinkJob {
     pub upsert_partitions: Option<usize>,
     /// Where it takes over from an earlier generation, for each source that causes events.
     pub resumptions: BTreeMap<usize, Resumption>,
+    /// Whether its workers stop at a bad record, as with `on_error = 'fail'`.
+    pub stops_at_bad_record: bool,
     /// Whether it only emits what it has read already, because a later generation waits.
     pub is_draining: bool,
     /// Set for a sink of events, which could not take back what an outdated worker has written.

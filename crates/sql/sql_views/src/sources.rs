@@ -17,7 +17,9 @@ use super::{
     origin::Place,
     read_times::{ReadTimes, TimeTracker},
     rejections::{FailedStep, Rejection},
-    results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change},
+    results::{
+        FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change, withheld_public_key,
+    },
     sink::SinkJob,
     stages::Stage,
     store::Context,
@@ -580,6 +582,10 @@ impl Sources {
     fn read_view(&self, place: Place<'_>, exchange: &mut Exchange) -> Result<()> {
         let key = place.record.key.as_deref().ok_or(Error::Damaged)?;
         let value = place.record.value.as_deref();
+
+        if withheld_public_key(key).is_some() {
+            return Ok(());
+        }
 
         if key.starts_with(&[FAILURE]) {
             let mut failure: Option<Failure> = value.map(serde_json::from_slice).transpose()?;

@@ -8,7 +8,7 @@ use super::{
     limits::{RecordShape, TopicLimits},
     results::{
         DetailedFailure, Failure, FailureOrigin, LoggedRow, ROW, ResultChange, failure_change,
-        record_key, row_key,
+        record_key, row_key, unwritable_key,
     },
     sink::{RowWriter, SinkJob, WriteError},
     store::{Context, host_error},
@@ -285,26 +285,25 @@ impl StageSink<'_> {
         failure_change(&key, detailed.as_ref())
     }
 
-    /// Returns `None` if a sink cannot write the key.
+    /// Returns `None` if a sink leaves the change out.
     fn row_change(&mut self, key: &[Value], row: Option<&[Value]>) -> Result<Option<Vec<u8>>> {
         let job = self.job;
         let record = match &job.destination {
-            Destination::View(codec) => Some(PublicRecord {
+            Destination::View(codec) => PublicRecord {
                 key: codec.key(key).map_err(Error::Unwritable)?,
                 value: row
                     .map(|it| codec.value(it, self.unfit_values))
                     .transpose()
                     .map_err(Error::Unwritable)?,
-            }),
-            Destination::Sink(sink) => self.upsert(sink, key, row)?,
-        };
-        let Some(record) = record else {
-            return Ok(None);
+            },
+            Destination::Sink(sink) => match upsert(sink, key, row, &job.limits.results) {
+                Ok(record) => record,
+                Err(WriteError::Row(error)) => return self.unwritable_change(error, key, row),
+                Err(WriteError::Host(error)) => return Err(Error::Host(error)),
+            },
         };
 
-        let logged = row
-            .filter(|_| record.value.is_some())
-            .map(|row| LoggedRow::write(job.layout, &record.key, row));
+        let logged = row.map(|row| LoggedRow::write(job.layout, &record.key, row));
         let change = ResultChange {
             key: &row_key(key),
             value: &logged.unwrap_or_default(),
@@ -314,36 +313,31 @@ impl StageSink<'_> {
         Ok(Some(change.to_bytes()))
     }
 
-    /// A row whose value cannot be written deletes its key, which would otherwise keep an old one.
-    fn upsert(
+    /// A row that cannot be written fails until its next change. Its key keeps the last value,
+    /// because a tombstone would tell consumers that the row is gone.
+    fn unwritable_change(
         &mut self,
-        sink: &SinkJob,
+        error: query::Error,
         key: &[Value],
         row: Option<&[Value]>,
-    ) -> Result<Option<PublicRecord>> {
-        let limits = self.job.limits.results;
-        let mut write = |writer: &dyn RowWriter, values: &[Value], key: &[u8]| match (
-            upsert_part(writer, values, key, &limits),
-            row,
-        ) {
-            (Ok(bytes), _) => Ok(Some(bytes)),
-            // The row was rejected when it came, so there is nothing to delete.
-            (Err(WriteError::Row(_)), None) => Ok(None),
-            (Err(error), _) => self
-                .exchange
-                .outbox
-                .reject_unwritable(error, None, row.unwrap_or_default())
-                .map(|()| None),
+    ) -> Result<Option<Vec<u8>>> {
+        let failure_key = unwritable_key(&row_key(key));
+        let Some(row) = row else {
+            // The topic has never had this key, so only the failure is left to delete.
+            return Ok(Some(failure_change(&failure_key, None::<&Failure>)));
         };
 
-        let Some(key) = write(sink.key.as_deref().expect("upserts have a key"), key, &[])? else {
-            return Ok(None);
+        let failure = Failure {
+            code: error.code().0.to_owned(),
+            message: error.message().to_owned(),
+            count: 1,
+            is_warning: false,
         };
-        let value = row
-            .map(|row| write(&*sink.value, row, &key))
-            .transpose()?
-            .flatten();
-        Ok(Some(PublicRecord { key, value }))
+        let outbox = &mut self.exchange.outbox;
+        outbox.reject_unwritable(WriteError::Row(error), None, row)?;
+
+        let withholds = self.job.withholds_results();
+        Ok(withholds.then(|| failure_change(&failure_key, Some(&failure))))
     }
 }
 
@@ -351,6 +345,20 @@ impl StageSink<'_> {
 struct PublicRecord {
     key: Vec<u8>,
     value: Option<Vec<u8>>,
+}
+
+fn upsert(
+    sink: &SinkJob,
+    key: &[Value],
+    row: Option<&[Value]>,
+    limits: &TopicLimits,
+) -> std::result::Result<PublicRecord, WriteError> {
+    let key_writer = sink.key.as_deref().expect("upserts have a key");
+    let key = upsert_part(key_writer, key, &[], limits)?;
+    let value = row
+        .map(|row| upsert_part(&*sink.value, row, &key, limits))
+        .transpose()?;
+    Ok(PublicRecord { key, value })
 }
 
 /// Writes a key, or the value that goes with `key`.

@@ -55,6 +55,8 @@ const TICK_INTERVAL_MS: i64 = 10;
 const LIST_RETRY_MS: i64 = 1000;
 /// How often it looks whether the source of a database has responded.
 const DATABASE_INTERVAL_MS: i64 = 10;
+/// How often a sink that withholds its changes looks whether it may skip the failing rows.
+const SKIP_CHOICE_INTERVAL_MS: i64 = 500;
 
 /// What a piece of work has come to.
 enum Turn {
@@ -227,6 +229,7 @@ impl Epochs {
 
     fn checkpoint(&mut self, context: &mut Context<'_, '_>) -> Result<String> {
         self.save_stages(context)?;
+        self.control.publisher.stage_pending(context)?;
         self.exchange.checkpoint(context.task)?;
 
         let control = &mut self.control;
@@ -242,6 +245,7 @@ impl Epochs {
         report.epoch = control.barrier.epoch;
         report.published = control.publisher.published;
         report.failing_rows = control.publisher.failing_rows;
+        report.is_withholding = control.publisher.is_withholding;
         report.skipped_records = self.sources.skipped_records();
         report.stream_records = self.sources.stream_records();
         report.read_times = self.sources.read_times.report();
@@ -505,8 +509,12 @@ impl Epochs {
         let awaits_gate = context.number() == PUBLISHER
             && control.publisher.published == 0
             && !control.is_completing;
+        let awaits_choice = control.publisher.is_withholding
+            && self.job.skip_choice.is_some()
+            && !control.is_completing;
 
         if control.barrier.epoch == 0
+            || (awaits_choice && self.job.has_chosen_skipping())
             || context.inbox.waiting() > 0
             || (!control.is_completing && !control.deletions.is_empty())
             || self.sources.event_time.lookup_wait.owes_acceptance()
@@ -529,6 +537,7 @@ impl Epochs {
             _ => Some(now),
         };
         let for_gate = awaits_gate.then_some(now + GATE_INTERVAL_MS);
+        let for_choice = awaits_choice.then_some(now + SKIP_CHOICE_INTERVAL_MS);
         let trunk = control
             .publisher
             .trunk
@@ -544,6 +553,7 @@ impl Epochs {
         for_changes
             .into_iter()
             .chain(for_gate)
+            .chain(for_choice)
             .chain(
                 self.sources
                     .event_time

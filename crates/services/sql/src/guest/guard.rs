@@ -1,6 +1,6 @@
 //! Stands between a query of ksqlDB's dialect on the topics of views and its client.
 //!
-//! Such a topic has no errors: a row whose query fails looks deleted there, and a renamed column
+//! Such a topic has no errors: it keeps an earlier result while a row fails, and a renamed column
 //! looks NULL. So rows pass only after a look at the views, which also finds their warnings.
 //!
 //! A query whose rows may still be right, such as a lookup of another key, only gets a warning.
@@ -178,7 +178,7 @@ impl Guard {
                 Err(error) => {
                     findings.has_failure = true;
                     findings.warnings.push(format!(
-                        "rows of {} may be missing: {error}",
+                        "rows of {} may be out of date: {error}",
                         view.full_name()
                     ));
                 }

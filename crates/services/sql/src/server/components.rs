@@ -142,6 +142,13 @@ impl Components {
             &services.storage,
         ));
 
+        let commands = Arc::new(CommandLog::new(
+            &environment,
+            &engine,
+            &member,
+            command_topic.clone(),
+        ));
+
         // Materialized views.
         let limits = AdHocLimits::new(&engine.current(), &environment.settings);
         let materialized = Arc::new_cyclic(|views: &std::sync::Weak<MaterializedViews>| {
@@ -151,7 +158,8 @@ impl Components {
                 engine: Arc::clone(&engine),
                 services: Arc::clone(&services.common),
                 member: Arc::clone(&member),
-                command_topic: command_topic.clone(),
+                commands: Arc::clone(&commands),
+                command_topic,
                 server_id: host::random_seed(),
                 open_decoder: view_source::decoder,
                 lookup_sources: Default::default(),
@@ -169,13 +177,7 @@ impl Components {
             })
         });
 
-        // Commands, and the statements that lead to them.
-        let commands = Arc::new(CommandLog::new(
-            &environment,
-            &engine,
-            &member,
-            command_topic,
-        ));
+        // What follows the commands, and the statements that lead to them.
         let follower = Arc::new(CommandFollower {
             engine: Arc::clone(&engine),
             services: Arc::clone(&services),

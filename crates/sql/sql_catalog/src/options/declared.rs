@@ -274,7 +274,8 @@ options! {
     /// Whether `DROP ... CASCADE` of its input drops the sink, or lets it wait until that returns.
     ON_CASCADE: Choice<bool> = Choice::of(&[("drop", false), ("wait", true)]),
         "on_cascade", default "drop";
-    /// Whether a bad record stops the sink.
+    /// Whether a bad record stops the sink. Without it, a result that changes is withheld while a
+    /// row fails.
     SINK_ON_ERROR: Choice<bool> = SKIPS_ERRORS, "on_error", default "skip";
 }
 

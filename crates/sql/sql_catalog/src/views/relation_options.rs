@@ -52,6 +52,19 @@ impl ViewOptions {
     }
 }
 
+impl Relation {
+    /// Whether its last statement asks for a result without the rows that fail. A sink also does so
+    /// by naming a dead letter topic.
+    pub fn has_chosen_skipping(&self) -> bool {
+        let query = self.latest_query();
+        let option = declared::VIEW_ON_ERROR;
+        match query.option(option.name) {
+            Some(text) => option.parse(text).unwrap_or(false),
+            None => self.is_unlisted() && query.option(declared::DEAD_LETTER_TOPIC.name).is_some(),
+        }
+    }
+}
+
 /// Adds the sink that a view with `retention` is.
 fn with_sink(mut options: ViewOptions, view: &Relation, retention_ms: i64) -> Result<ViewOptions> {
     let has = |name: &str| view.query.option(name).is_some();

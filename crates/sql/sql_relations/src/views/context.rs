@@ -24,6 +24,7 @@ use sql_catalog::{
     engine::Engine,
 };
 use sql_runtime::{
+    commands::log::CommandLog,
     context::{environment::Environment, erasure::Deadline, shared_engine::SharedEngine},
     runtime::{
         applications::ApplicationHost, member::ServiceMember, outage::RegistryWait,
@@ -65,6 +66,7 @@ pub struct ViewContext {
     pub engine: Arc<SharedEngine>,
     pub services: Arc<Services>,
     pub member: Arc<dyn ServiceMember>,
+    pub commands: Arc<CommandLog>,
     /// A server without one has no views.
     pub command_topic: Option<String>,
     /// Is chosen at random at each start.

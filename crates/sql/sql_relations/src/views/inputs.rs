@@ -4,6 +4,7 @@ pub(crate) mod event_time;
 pub(super) mod lookups;
 pub(super) mod output_limits;
 pub(super) mod rejected_records;
+pub(super) mod skip_choice;
 pub(super) mod table_ends;
 pub(super) mod table_source;
 pub(super) mod topic_source;

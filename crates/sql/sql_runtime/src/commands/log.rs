@@ -16,7 +16,7 @@ use crate::{
 };
 use sql_catalog::engine::{CommandId, CommandRecord, Insertion, Progress, Status};
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::AtomicBool},
     time::Duration,
 };
 use tokio::{
@@ -36,6 +36,8 @@ pub struct CommandLog {
     member: Arc<dyn ServiceMember>,
     /// The release levels of the servers that read these commands.
     pub roster: Arc<Roster>,
+    /// Whether this server has seen that the upgrade is confirmed, which is never taken back.
+    is_confirmed: Arc<AtomicBool>,
     /// The topic that all servers of this service read.
     topic: Option<String>,
     /// The topic in which a headless service keeps the phases of its rebuilds.
@@ -64,7 +66,7 @@ pub struct AppliedCommand {
 pub struct ServiceFile {
     pub script: String,
     /// Whether the last attempt to apply it has failed.
-    pub has_failed: std::sync::atomic::AtomicBool,
+    pub has_failed: AtomicBool,
 }
 
 impl CommandLog {
@@ -79,6 +81,7 @@ impl CommandLog {
             engine: Arc::clone(engine),
             member: Arc::clone(member),
             roster: Arc::default(),
+            is_confirmed: Arc::default(),
             topic,
             headless_topic: OnceLock::new(),
             file: OnceLock::new(),

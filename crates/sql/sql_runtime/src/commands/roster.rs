@@ -68,7 +68,11 @@ impl Roster {
         let joined = membership.wait_for(|it| !matches!(it, Membership::Joining));
         // After the timeout, the state below says what is wrong.
         let _ = timeout(JOIN_TIMEOUT, joined).await;
+        self.known_peers()
+    }
 
+    /// Tells the same from what this server knows now.
+    pub(super) fn known_peers(&self) -> Peers {
         if let Some(server) = self.server_below(OWN_LEVEL) {
             return Peers::Earlier(format!("the SQL server {server}"));
         }

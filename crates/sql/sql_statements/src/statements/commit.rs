@@ -7,6 +7,7 @@ use super::{
     scope::{Client, Scope},
     sink_topics, source_flush, upward_rebuilds,
 };
+use incremental::ViewPlan;
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use row_formats::view_topic::formats::ViewFormat;
@@ -215,6 +216,24 @@ fn allows_exact_values(scope: &Scope<'_>, running: Option<&Definition>) -> Resul
     Ok(client.control.wait(Box::pin(check))?.is_ok())
 }
 
+/// Whether a failing row must stop the table that a connector makes of a sink's query.
+///
+/// Over a stream it must not, because nobody can correct a record, and the rebuild that skips it may
+/// need expired ones. A stored sink that skips is not rebuilt for this either.
+fn withholds_table(view: &Relation, plan: &ViewPlan, stored: Option<&Relation>) -> bool {
+    let skips_by_default = |old: &Relation| {
+        !old.has_chosen_skipping() && old.definition().is_some_and(|it| it.skips_errors)
+    };
+    let keeps_skipping =
+        stored.is_some_and(|old| old.query.text == view.query.text && skips_by_default(old));
+
+    view.feeds_connector()
+        && !plan.emits()
+        && !view.has_chosen_skipping()
+        && !keeps_skipping
+        && plan.sources().iter().all(|it| !it.is_append_only)
+}
+
 /// `make` returns the definition with its warnings. For a plan, it creates no topic.
 pub fn define(
     scope: &Scope<'_>,
@@ -250,6 +269,9 @@ pub fn define(
     let running = stored.and_then(|it| it.definition());
     options.allows_exact_values = options.sink.is_none() && allows_exact_values(scope, running)?;
     let compiled = scope.compile_after(&view, &options, running)?;
+    if withholds_table(&view, &compiled.plan, stored.map(|it| &**it)) {
+        options.skips_errors = false;
+    }
 
     if let Some(old) = replaced.and_then(|it| it.definition()) {
         if view.has_retention() || matches!(old.kind, DefinitionKind::Retained { .. }) {

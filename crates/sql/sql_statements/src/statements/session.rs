@@ -159,7 +159,8 @@ impl ViewSession<'_> {
         let scope = self.client.scope(self.edits)?;
         let sink = name.map(|it| sink_flush::sink_of_relations(&scope, it));
         let Some(sink) = sink.transpose()?.flatten() else {
-            return self.flush_views(name);
+            self.flush_views(name)?;
+            return name.map_or(Ok(()), |it| self.check_published(it));
         };
 
         if let Some(input) = scope.objects().awaited_by_connector(&sink) {
@@ -181,6 +182,13 @@ impl ViewSession<'_> {
             }
         }
         sink_flush::await_tables(&self.client, &sink)
+    }
+
+    /// A plain `FLUSH` does not check this, because one failing view would fail it for all others.
+    fn check_published(&self, name: &Name) -> Result<()> {
+        let scope = self.client.scope(self.edits)?;
+        let view = scope.view_or_sink(name)?;
+        scope.execution.check_published(&view)
     }
 
     fn flush_views(&self, name: Option<&Name>) -> Result<()> {

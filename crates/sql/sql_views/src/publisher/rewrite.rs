@@ -5,7 +5,7 @@ use crate::{
     job::{Destination, ViewJob},
     results::{
         DetailedFailure, FAILURE, FailureOrigin, LoggedRow, ROW, ResultChange, failed_record,
-        failure_change,
+        failure_change, withheld_public_key,
     },
     store::{Context, successor},
 };
@@ -28,11 +28,14 @@ impl Publisher {
         unfit_values: &mut i64,
         context: &mut Context<'_, '_>,
     ) -> Result<bool> {
+        let is_failing = self.is_failing(job, context)?;
+        self.is_withholding |= is_failing;
+
         let from = Bytes::from(std::mem::take(&mut self.cursor));
         let entries = page(log.scan(from, Bytes::from_static(END), Order::Ascending))?;
 
         for (key, value) in &entries {
-            if key.starts_with(&[FAILURE]) {
+            if key.starts_with(&[FAILURE]) && withheld_public_key(key).is_none() {
                 self.rewrite_failure(job, key, value, context)?;
             } else if key.starts_with(&[ROW]) {
                 let row = LoggedRow::read(value).ok_or(Error::Damaged)?;
@@ -96,7 +99,7 @@ impl Publisher {
         if new.value.is_empty() || new.public_key != old.public_key {
             let gone = new.value.is_empty().then_some(key);
             let deletion = ResultChange::deletion(gone, old.public_key);
-            self.write(job, deletion, context);
+            self.write(job, deletion, context)?;
         }
         Ok(())
     }
@@ -128,6 +131,7 @@ impl Publisher {
                 .any(|it| failed_record(key) == Some(it));
         }
         failure.is_warning |= job.skips_errors;
+        self.note_error(key, !failure.is_warning, context)?;
         Ok(context.put(&staged_key, &failure_change(key, Some(&detailed)))?)
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     exchange::Exchange,
     job::ViewJob,
     rejections::{FailedStep, Rejection},
-    results::{Failure, failure_change, record_key},
+    results::{Failure, FailureOrigin, failure_change, record_key},
 };
 use incremental::Screen;
 use query::Value;
@@ -39,9 +39,15 @@ impl Sources {
             ))
         };
         if self.job.sink().is_some() {
-            return screen
-                .apply(row)
-                .or_else(|error| reject(&error).map(|()| None));
+            let error = match screen.apply(row) {
+                Ok(row) => return Ok(row),
+                Err(error) => error,
+            };
+            reject(&error)?;
+            if self.job.withholds_results() {
+                self.report_to_publisher(&error, place, exchange);
+            }
+            return Ok(None);
         }
 
         let Some(error) = screen.error_of(&mut row) else {
@@ -66,5 +72,28 @@ impl Sources {
         };
         exchange.add_result(&failure_change(&record_key(&record), Some(&failure)));
         Ok(None)
+    }
+
+    /// Counts a record that the upserts of a sink lack, and names the last one.
+    fn report_to_publisher(
+        &mut self,
+        error: &query::Error,
+        place: Place<'_>,
+        exchange: &mut Exchange,
+    ) {
+        let count = &mut self.states[place.source].named_errors;
+        *count = count.saturating_add(1);
+
+        let topic = &self.job.sources[place.source].topic;
+        let record = format!("{topic}-{}@{}", place.partition, place.record.offset);
+        let failure = Failure {
+            code: error.code().0.to_owned(),
+            message: format!("{}, in the record {record}", error.message()),
+            count: i64::from(*count),
+            is_warning: false,
+        };
+        let name = format!("records/{}/{}", place.source, self.worker);
+        let key = FailureOrigin::Operator.key(name.as_bytes());
+        exchange.add_result(&failure_change(&key, Some(&failure)));
     }
 }

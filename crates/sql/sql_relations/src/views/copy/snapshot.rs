@@ -99,6 +99,11 @@ pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error
         _ if view.is_frozen() => {
             "Correct the rows, or create the table WITH (on_error = 'skip').".to_owned()
         }
+        _ if view.output().is_some() => {
+            "Its topic keeps the last whole result. Correct the rows or the query. To go on without \
+             such rows, repeat the sink's statement with OR REPLACE and on_error = 'skip'."
+                .to_owned()
+        }
         Some(record) => format!(
             "To go on without it, run ALTER MATERIALIZED VIEW ... SKIP RECORD '{record}', \
              or SET (on_error = 'skip') for all such records."

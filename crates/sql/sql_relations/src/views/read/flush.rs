@@ -6,6 +6,7 @@ use crate::views::{
         input_topics,
         source_writers::{EarliestPair, WriterDirectory},
     },
+    inputs::skip_choice::sink_skips,
     progress::Progress,
     run::service::{Goal, MaterializedViews},
 };
@@ -172,8 +173,10 @@ impl MaterializedViews {
                 };
                 let latest = progress.max(|report| report.epoch).max(1);
                 let is_covered = reached >= *covering.get_or_insert(latest);
-                if (is_covered && progress.shows_revision(view)) || generation.is_finished().await?
-                {
+                let owes_release = progress.max(|report| report.is_withholding)
+                    && sink_skips(&self.context.engine.current(), &view.id);
+                let is_shown = is_covered && !owes_release && progress.shows_revision(view);
+                if is_shown || generation.is_finished().await? {
                     generation.stall.lock().note_progress();
                     return Ok(true);
                 }

@@ -7,6 +7,7 @@ use crate::views::{
         event_time::{create_late_topics, event_time_job},
         output_limits,
         rejected_records::rejection_job,
+        skip_choice::skip_choice,
         table_source::table_source,
         topic_source::{TopicDecoder, UndeclaredRows},
     },
@@ -74,6 +75,8 @@ pub(crate) async fn launch(
 ) -> Result<Application> {
     let view = &*wanted.definition;
     Box::pin(create_late_topics(context, view)).await?;
+    context.commands.look_for_confirmation().await;
+
     let mut settings = settings(context, view)?;
     let mut job = job(
         context,
@@ -240,6 +243,10 @@ fn job(
         .map(Arc::new)
     });
 
+    // A sink of upserts can change its choice while it runs, so it always counts its errors.
+    let skip_choice = skip_choice(context, view);
+    let skips_errors = view.skips_errors && skip_choice.is_none();
+
     Ok(ViewJob {
         server: context.server_id,
         start_offsets: start_offsets(view),
@@ -260,7 +267,9 @@ fn job(
         branch_columns: branch_columns(view)?,
         limits: OutputLimits::default(),
         is_frozen: view.is_frozen(),
-        skips_errors: view.skips_errors,
+        skips_errors,
+        is_upgrade_confirmed: context.commands.confirmation(),
+        skip_choice,
         lookups_accepted_ms: view.history.lookups_accepted_ms.unwrap_or(0),
         max_state_bytes: view.max_state_bytes,
         allowance,

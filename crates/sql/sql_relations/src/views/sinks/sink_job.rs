@@ -51,6 +51,7 @@ pub(crate) fn sink_job(
         partitions: output.partitions,
         inherits_parts: output.inherits_parts,
         resumptions: resumptions(view),
+        stops_at_bad_record: !view.skips_errors,
         is_draining: false,
         request_admission: None,
     })

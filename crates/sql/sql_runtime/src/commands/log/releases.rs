@@ -2,6 +2,10 @@
 use super::CommandLog;
 use crate::request::failure::Failure;
 use client::protocol::release::{NewFormatRefused, PREVIOUS_LEVEL, PREVIOUS_RELEASE, Peers};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 impl CommandLog {
     /// Refuses any command while a registered server is older than the previous release. Servers
@@ -32,5 +36,25 @@ impl CommandLog {
             Peers::Upgraded
         };
         client::release::check_new_format(cluster, feature, peers).await
+    }
+
+    /// Returns the flag that tells running views of the upgrade's confirmation. A rule that the
+    /// previous release could not go on with applies once it is set, with no rebuild or restart.
+    pub fn confirmation(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_confirmed)
+    }
+
+    /// Sets that flag if the upgrade is confirmed, and returns it. It does not wait for the other
+    /// servers, so that it delays no view at a start.
+    pub async fn look_for_confirmation(&self) -> bool {
+        if !self.is_confirmed.load(Relaxed)
+            && let Some(cluster) = self.environment.cluster.client()
+        {
+            let peers = self.roster.known_peers();
+            let check = client::release::check_new_format(cluster, "a new rule", peers);
+            let is_confirmed = Box::pin(check).await.is_ok();
+            self.is_confirmed.fetch_or(is_confirmed, Relaxed);
+        }
+        self.is_confirmed.load(Relaxed)
     }
 }

@@ -220,6 +220,31 @@ impl Execution {
         Ok(snapshot)
     }
 
+    /// Fails while a failing row keeps changes from the topic of a view or a sink.
+    pub(crate) fn check_published(&self, view: &Relation) -> Result<()> {
+        let Some(definition) = view.definition().filter(|_| !view.emits()) else {
+            return Ok(());
+        };
+        let lookup = Box::pin(self.runner.relations.views.withholding_error(definition));
+        let Some(error) = self.control.wait(lookup)?? else {
+            return Ok(());
+        };
+
+        // The error can quote a value.
+        let may_read = if view.is_unlisted() {
+            self.roles_as_owner(view)?.is_some()
+        } else {
+            self.may(Operation::Read, view)?
+        };
+        if !may_read {
+            let name = view.full_name();
+            let message = format!("the query of {name} fails for a row, so its result is withheld");
+            let error = Error::new(SqlState::DATA_EXCEPTION, message);
+            return Err(error.with_hint("Its owner gets the reason with FLUSH."));
+        }
+        Err(self.with_failing_row(view.id, error)?)
+    }
+
     /// A failing row can have columns that its view hides, so only readers of the sources see it.
     fn with_failing_row(&self, id: RelationId, error: Error) -> Result<Error> {
         let definition = self.engine.objects().relations[&id].definition();
