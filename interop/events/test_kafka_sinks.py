@@ -210,6 +210,17 @@ def test_columns_replace_the_parts_of_a_record(clicks):
     assert (record.key(), record.value(), record.headers()) == (b"old", b"5", ids[:1])
 
 
+def test_a_small_quotient_is_rounded_for_avro(dev, clicks):
+    clicks.send('{"who": 1, "ms": 30000}')
+    query = "SELECT who, count(*)::numeric / sum(ms) AS rate FROM {0} GROUP BY who"
+    clicks.sink(query, "format = 'avro'")
+
+    [record] = clicks.output()
+    decode = AvroDeserializer(SchemaRegistryClient({"url": dev.addresses["registry"]}))
+    row = decode(record.value(), SerializationContext(record.topic(), MessageField.VALUE))
+    assert row == {"who": 1, "rate": Decimal("0.00003333333333333333")}
+
+
 def test_confluent_reads_avro(dev, clicks):
     clicks.add(3)
     clicks.sink(

@@ -33,6 +33,7 @@ mod narrow_types;
 mod open_windows;
 mod past;
 mod placement;
+mod quotients;
 mod recency;
 mod scans;
 mod sharing;

@@ -29,6 +29,7 @@ mod percentile;
 mod planner;
 mod properties;
 mod pruning;
+mod quotients;
 mod ranking;
 mod row_queries;
 mod scalar;

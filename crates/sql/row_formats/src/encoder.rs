@@ -1,6 +1,6 @@
 //! Turns rows into the keys and values that a sink writes.
 //!
-//! No format rounds a value: one that does not fit is an error of its row. Times are written in
+//! A value that does not fit its format is an error of its row. Only a quotient is rounded. Times are written in
 //! UTC, so that a key does not depend on the session that has created the sink.
 mod field_type;
 mod json;
@@ -13,13 +13,14 @@ use crate::{
     source::RecordFormat,
     target::{PinnedSchema, Topic},
 };
-use field_type::FieldType;
+use field_type::{DEFAULT_SCALE, FieldType};
 use json::{JsonEncoder, JsonStyle};
 use kafka::KafkaSerializer;
 use pinned::PinnedEncoder;
 use query::{Column, Error, SqlState, Type, Value, Zone, algebra::canonical_number};
 use registered::RegistryEncoder;
-use schema::registry::Format;
+use schema::{data::Rounding, registry::Format};
+use std::{borrow::Cow, sync::Arc};
 
 /// Writes the keys or the values of one topic.
 #[derive(Debug)]
@@ -178,6 +179,28 @@ impl RowEncoder {
             | FormatEncoder::Text(_)
             | FormatEncoder::Kafka(_) => Ok(()),
         }
+    }
+
+    /// Returns a row in which these columns have no more places than the format gives to a `numeric`
+    /// without a scale. The query must have rounded them already, as it does a quotient.
+    pub fn with_rounded<'a>(&self, row: &'a [Value], columns: &[usize]) -> Cow<'a, [Value]> {
+        let mut rounded = Cow::Borrowed(row);
+        if !matches!(
+            self.format,
+            FormatEncoder::Registered(_) | FormatEncoder::CheckedJson(..)
+        ) {
+            return rounded;
+        }
+
+        for &column in columns {
+            if let Some(Value::Numeric(number)) = row.get(column)
+                && number.scale() > DEFAULT_SCALE
+                && let Some(shorter) = number.round(DEFAULT_SCALE, Rounding::HalfUp)
+            {
+                rounded.to_mut()[column] = Value::Numeric(Arc::new(shorter));
+            }
+        }
+        rounded
     }
 
     /// Appends a row, or nothing if it fails. Values beyond its columns are ignored.

@@ -145,3 +145,20 @@ fn a_partition_and_a_place_identify_an_upsert() {
         );
     }
 }
+
+#[test]
+fn quotients_are_followed_to_the_columns_of_a_sink() {
+    let quotients = |sql: &str| {
+        let plan = Database::default().sink(sql, 1, &[]).unwrap();
+        plan.quotient_columns()
+    };
+
+    let stateless = "SELECT price, price / 3 + 1, n / 3, price * price FROM events";
+    assert_eq!(quotients(stateless), [1]);
+
+    let first_rows = "SELECT DISTINCT ON (id) id, price / 3, price FROM events";
+    assert_eq!(quotients(first_rows), [1]);
+
+    let grouped = "SELECT n, sum(price), avg(price), max(price / 3) FROM users GROUP BY n";
+    assert_eq!(quotients(grouped), [2, 3]);
+}

@@ -9,11 +9,12 @@ use serde_json::{Value as Json, json};
 use sql_values::data::MODIFIER_OFFSET;
 use std::ops::RangeInclusive;
 
-/// For a `numeric` that declares no scale. It holds a quotient, and is the same in Parquet files.
+/// For a `numeric` that declares no scale. It is the same in Parquet files.
 const DEFAULT_DECIMAL: FieldType = FieldType::Decimal {
     precision: 38,
-    scale: 20,
+    scale: DEFAULT_SCALE,
 };
+pub(super) const DEFAULT_SCALE: i32 = 20;
 
 const SECOND_MICROS: i64 = 1_000_000;
 const DAY_MICROS: i64 = 86_400 * SECOND_MICROS;

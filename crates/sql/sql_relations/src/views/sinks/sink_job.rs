@@ -29,7 +29,7 @@ pub(crate) fn sink_job(
     let Encoders { key, value } =
         Encoders::new(&view.plan, &view.topic, &output.layout, waiting.as_ref())?;
     let value = match value {
-        Some(encoder) => ValueSource::Rows(Box::new(ValueEncoder(encoder))),
+        Some(encoder) => ValueSource::Rows(Box::new(ValueEncoder::new(encoder, &view.plan))),
         None => ValueSource::Original(schema_provider(view, registry, wait)),
     };
     let feeds_connector = matches!(
@@ -71,7 +71,20 @@ pub(crate) struct Encoders {
     value: Option<RowEncoder>,
 }
 
-struct ValueEncoder(RowEncoder);
+struct ValueEncoder {
+    encoder: RowEncoder,
+    /// The columns that may be rounded to fit the format.
+    quotients: Vec<usize>,
+}
+
+impl ValueEncoder {
+    fn new(encoder: RowEncoder, plan: &ViewPlan) -> Self {
+        // A column that declares a scale has that in the format too.
+        let mut quotients = plan.quotient_columns();
+        quotients.retain(|it| plan.columns()[*it].modifier < 0);
+        Self { encoder, quotients }
+    }
+}
 
 struct KeyEncoder {
     encoder: RowEncoder,
@@ -153,7 +166,8 @@ impl Encoders {
 
 impl RowWriter for ValueEncoder {
     fn write(&self, row: &[Value], out: &mut Vec<u8>) -> std::result::Result<bool, WriteError> {
-        Ok(self.0.encode(row, out).map_err(write_error)? == Encoded::Bytes)
+        let row = self.encoder.with_rounded(row, &self.quotients);
+        Ok(self.encoder.encode(row.iter(), out).map_err(write_error)? == Encoded::Bytes)
     }
 }
 
