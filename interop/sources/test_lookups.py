@@ -92,7 +92,7 @@ def test_it_waits_for_other_workers_and_views(pg: Source, workers: int, table: s
 
 def test_a_wait_outlasts_a_kill_and_the_loss_of_its_topic(pg: Source) -> None:
     prepare(pg)
-    define(pg, "lookup_timeout = 'unlimited'")
+    define(pg)
     with halted(pg):
         pay(pg, 1)
         until("the wait", lambda: status(pg)["waitingLookups"] == 1)

@@ -222,7 +222,7 @@ options! {
     CLOCK_INTERVAL: LongInterval = LongInterval, "clock_interval";
     /// How long a lookup waits for its database.
     LOOKUP_TIMEOUT: Limit<LongInterval> = Limit(LongInterval),
-        "lookup_timeout", default "30 seconds";
+        "lookup_timeout", default "unlimited";
     /// A limit on the keys and values in the state, which is divided among the workers.
     MAX_STATE_BYTES: Number = Number(1..=i64::MAX), "max_state_bytes";
     /// Whether a row is late once the watermark has passed its time, or the end of its window.

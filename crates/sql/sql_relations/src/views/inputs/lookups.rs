@@ -22,7 +22,7 @@ use table::TableId;
 use tokio::{runtime::Handle, sync::watch, time::sleep};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// Events wait at most so long for a source that cannot be asked. It may be starting.
+/// With a `lookup_timeout`, events wait at most so long for a source that cannot be asked. It may be starting.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Tables of databases, by their journals.
