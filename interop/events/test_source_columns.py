@@ -235,6 +235,22 @@ def test_a_tombstone_in_another_partition_warns_until_it_is_repeated(dev, partit
     assert with_warnings(dev, f"TABLE {name}") == ([], "")
 
 
+def test_a_compacted_topic_needs_a_key_or_an_envelope(dev):
+    dev.command("topic", "create", "residents", "--partitions=1", "--config=cleanup.policy=compact")
+    send(dev, "residents", {"city": "Bern"}, {"city": "Lyon"}, key="bob")
+    with pytest.raises(psycopg.Error, match=r"residents is compacted.*no PRIMARY KEY"):
+        dev.query("CREATE SOURCE residents FROM KAFKA")
+
+    dev.query("CREATE SOURCE residents (*, PRIMARY KEY (name)) FROM KAFKA")
+    assert dev.query("SELECT name, city FROM residents") == [("bob", "Lyon")]
+
+    # A replacement need not repeat the choice.
+    moves = "CREATE OR REPLACE SOURCE moves (city text) FROM KAFKA (topic = 'residents'{})"
+    for options in [", envelope = 'append'", ""]:
+        dev.query(moves.format(options))
+        assert ("Lyon",) in dev.query("TABLE moves")
+
+
 def test_a_key_that_contradicts_its_value_warns_and_never_advises_compaction(dev):
     send(dev, "orders", {"id": 1}, {"id": 2}, key="7")
     for statement in [

@@ -41,7 +41,9 @@ class Shop:
 
         dev.command("topic", "create", self.topic, "--partitions", 1, *topic_options)
         self.sql(f"CREATE SCHEMA {self.schema}; SET search_path = {self.schema}")
-        self.sql(f"CREATE SOURCE sales ({columns}) FROM KAFKA")
+        # Each sale is a row, also in a compacted topic.
+        options = " (envelope = 'append')" if "compact" in str(topic_options) else ""
+        self.sql(f"CREATE SOURCE sales ({columns}) FROM KAFKA{options}")
 
     def note(self, notice: psycopg.errors.Diagnostic) -> None:
         self.warnings += f"{notice.message_primary}\n"

@@ -210,6 +210,16 @@ impl Sources {
         Ok(expires(&settings).then(|| expiry_message(topic)))
     }
 
+    /// Whether the brokers say that a source's topic keeps only the last record of each key.
+    pub async fn is_compacted(&self, source: &TopicSource) -> Result<bool> {
+        // A deployment may create the topic later, and an outage must not refuse a declaration.
+        let settings = visible_settings(self.cluster()?, &source.topic).await;
+        Ok(settings.is_ok_and(|all| {
+            let policy = all.get("cleanup.policy");
+            policy.is_some_and(|it| it.contains("compact"))
+        }))
+    }
+
     /// Gives a start its offsets. A replacement with the same start keeps those of `earlier`.
     pub async fn fix_start(
         &self,

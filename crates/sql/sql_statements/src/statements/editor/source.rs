@@ -18,7 +18,7 @@ use sql_catalog::{
         source::{DeclaredSource, TopicSource, Webhook},
     },
     engine::object_changes::duplicate,
-    options::declared::{SOURCE_KEY_FORMAT, SOURCE_TOPIC},
+    options::declared::{SOURCE_ENVELOPE, SOURCE_KEY_FORMAT, SOURCE_TOPIC},
     sources::options::{declare, matching_name, plain_option},
 };
 use sql_relations::relations::sources::secrets;
@@ -83,6 +83,7 @@ impl Editor<'_> {
         let description = self.first_description(&with_columns(create))?;
         let mut source = declare(create, description, &usual_topic)?;
         self.check_source(&source)?;
+        self.check_envelope(create, &source.rows, replaced)?;
         self.fix_start(&mut source.rows, replaced)?;
         source.rows.reader_schema = self.choose_reader_schema(create, &source.rows, replaced)?;
         self.warn_of_unread_key(create, &source.rows)?;
@@ -96,6 +97,41 @@ impl Editor<'_> {
         );
         self.objects.put(self.for_team(view));
         Ok(expanded.map(|it| it.summary).unwrap_or_default())
+    }
+
+    /// Refuses to read a compacted topic as a stream unasked, which would count replaced and deleted
+    /// rows. A source that does so already goes on.
+    fn check_envelope(
+        &self,
+        create: &CreateSource,
+        source: &TopicSource,
+        replaced: Option<&TopicSource>,
+    ) -> Result<()> {
+        let is_settled = source.is_keyed()
+            || create.system == SourceSystem::Webhook
+            || replaced.is_some_and(|it| !it.is_keyed())
+            || plain_option(create, &SOURCE_ENVELOPE)?.is_some();
+        if is_settled {
+            return Ok(());
+        }
+
+        let client = self.scope.client;
+        let lookup = Box::pin(client.relations.sources.is_compacted(source));
+        if !client.control.wait(lookup)?? {
+            return Ok(());
+        }
+
+        let message = format!(
+            "the topic {} is compacted, so its records replace each other, and the source has no \
+             PRIMARY KEY",
+            source.topic
+        );
+        Err(
+            Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(
+                "For the present row of each key, name the column of the records' keys, as in \
+                 (*, PRIMARY KEY (id)). For a row for each record, add envelope = 'append'.",
+            ),
+        )
     }
 
     fn warn_of_unread_key(&mut self, create: &CreateSource, source: &TopicSource) -> Result<()> {
