@@ -136,8 +136,18 @@ def test_a_registered_schema_is_exact(dev, kind, is_empty):
         send(dev, name, record)
     assert with_warnings(dev, f"TABLE {name}") == ([row], "")
 
-    without_format = f"CREATE SOURCE {name}_2 (id int) FROM KAFKA (topic = '{name}')"
-    assert "give the option format" in with_warnings(dev, without_format)[1]
+    # The second statement is a replacement, which keeps the format.
+    listed = f"CREATE OR REPLACE SOURCE {name}_2 (absent text) FROM KAFKA (topic = '{name}')"
+    for _ in range(2):
+        assert "do not fit" not in with_warnings(dev, listed)[1]
+        assert dev.query(f"TABLE {name}_2") == [(None,)]
+
+
+def test_listed_columns_take_the_format_of_the_keys(dev):
+    send(dev, "members", {"city": "Bern"}, key="ada")
+    for _ in range(2):
+        dev.query("CREATE OR REPLACE SOURCE members (name text PRIMARY KEY, city text) FROM KAFKA")
+        assert dev.query("TABLE members") == [("ada", "Bern")]
 
 
 def test_every_reader_names_later_fields(dev):

@@ -21,6 +21,18 @@ pub fn check(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> Result<V
     })
 }
 
+/// Whether some records have a value, and all of those are bad. It blocks on the registry.
+pub fn rejects_all(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> bool {
+    let with_values = || sample.iter().filter(|(_, it)| it.value.is_some());
+    let are_all_bad = || {
+        with_values().all(|(partition, record)| {
+            let change = decoder.decode(*partition, record);
+            change.is_ok_and(|it| it.row.is_err())
+        })
+    };
+    with_values().next().is_some() && catch_unwind(AssertUnwindSafe(are_all_bad)).unwrap_or(false)
+}
+
 fn compare(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> Result<Vec<String>> {
     let mut warnings = Vec::from_iter(bad_records(decoder, sample)?);
     warnings.extend(absent_columns(decoder, sample));

@@ -122,11 +122,11 @@ options! {
     /// The topic that has the rows. By default it has the source's name, or `SCHEMA-NAME` outside
     /// the schema `public`.
     SOURCE_TOPIC: Text = Text, "topic" or "kafka_topic";
-    /// The format of the records' values. By default it is `json` if the statement lists all
-    /// columns, and otherwise what the topic has.
+    /// The format of the records' values. By default it is what the topic has. With a list of all
+    /// columns, it is `json` unless the topic's records have a registered schema.
     SOURCE_FORMAT: Choice<RecordFormat> = SOURCE_FORMATS, "format";
-    /// The format of the records' keys. By default it is that of the values if the statement lists
-    /// all columns, and otherwise what the topic has.
+    /// The format of the records' keys. By default it is what the topic has. With a list of all
+    /// columns, it is that of the values unless the topic's records fit only another one.
     SOURCE_KEY_FORMAT: Choice<RecordFormat> = SOURCE_KEY_FORMATS, "key_format";
     /// The columns that a source without a primary key reads from the records' keys.
     SOURCE_KEY: Columns = Columns, "key";

@@ -12,6 +12,7 @@ mod revise;
 mod sink;
 pub mod source;
 mod source_choice;
+mod source_formats;
 mod source_schema;
 mod source_star;
 mod table;

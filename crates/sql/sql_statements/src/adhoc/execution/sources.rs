@@ -150,6 +150,19 @@ impl Execution {
         }
     }
 
+    /// Whether a sample of a source's topic has values, and the source can read none of them.
+    pub(crate) fn rejects_sample(&self, source: &TopicSource) -> Result<bool> {
+        let sources = &self.runner.relations.sources;
+        if !self.wait_for(sources.has_topic(source))?? {
+            return Ok(false);
+        }
+
+        let decoder = sources.decoder(source)?;
+        let cluster = &*self.runner.service.environment.cluster;
+        let sample = self.wait_for(sample(cluster, &source.topic))?;
+        Ok(sample.is_ok_and(|it| sample_check::rejects_all(&decoder, &it.records)))
+    }
+
     /// Gives only the warnings of a reader, from a sample that may be a minute old.
     pub(super) fn warn_from_sample(&self, source: &TopicSource) -> Result<()> {
         match self.runner.relations.sources.recent_sample(source) {

@@ -84,6 +84,10 @@ impl Editor<'_> {
         let mut source = declare(create, description, &usual_topic)?;
         self.check_source(&source)?;
         self.check_envelope(create, &source.rows, replaced)?;
+        if let Some(completed) = self.with_omitted_formats(create, &source.rows, replaced)? {
+            source = completed;
+        }
+
         self.fix_start(&mut source.rows, replaced)?;
         source.rows.reader_schema = self.choose_reader_schema(create, &source.rows, replaced)?;
         self.warn_of_unread_key(create, &source.rows)?;

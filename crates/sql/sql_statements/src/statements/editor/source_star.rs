@@ -127,7 +127,7 @@ impl Editor<'_> {
         })
     }
 
-    fn sampled_shape(&self, topic: &str) -> Result<TopicShape> {
+    pub(super) fn sampled_shape(&self, topic: &str) -> Result<TopicShape> {
         let client = self.scope.client;
         self.scope
             .execution
