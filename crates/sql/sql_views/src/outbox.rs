@@ -192,7 +192,7 @@ impl Outbox {
         let stops = job
             .sink()
             .is_some_and(|it| it.stops_at_bad_record && !it.is_draining);
-        if stops && !job.skips_errors {
+        if stops {
             return Err(Error::BadRecord(rejection.describe(job)));
         }
 

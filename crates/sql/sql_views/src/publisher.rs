@@ -27,7 +27,7 @@ mod rewrite;
 mod withholding;
 
 use super::{
-    encoding::{Area, split_number, write_number},
+    encoding::{Area, split_field, split_number, write_field, write_number},
     error::{Error, Result},
     job::ViewJob,
     marker::CoveringMarker,
@@ -62,15 +62,13 @@ pub(crate) struct Publisher {
     pub failing_rows: i64,
     /// Whether it has seen the upgrade confirmed. A server that starts may not know that yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    may_withhold: bool,
+    pub may_withhold: bool,
     /// Whether the records for the topic go to the store.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_withholding: bool,
-    /// The changes that wait in memory for the end of their epoch, in their order.
+    /// The changes that wait in memory for the end of their epoch, as one field after the other.
     #[serde(skip)]
-    pending: Vec<Vec<u8>>,
-    #[serde(skip)]
-    pending_bytes: usize,
+    pending: Vec<u8>,
     has_staged: bool,
     /// Whether it has found the log empty, after earlier generations were fenced.
     #[serde(default)]
@@ -138,9 +136,8 @@ impl Publisher {
                     .scan(Bytes::new(), Bytes::from_static(END), Order::Ascending);
             self.began_empty = entries.next().is_none();
         }
-        if is_next && self.knows_log() && self.pending_bytes < MAX_PENDING_BYTES {
-            self.pending_bytes += bytes.len();
-            self.pending.push(bytes.to_vec());
+        if is_next && self.knows_log() && self.pending.len() < MAX_PENDING_BYTES {
+            write_field(bytes, &mut self.pending);
             return Ok(());
         }
 
@@ -150,15 +147,11 @@ impl Publisher {
 
     /// Moves the changes from memory to the store. It must precede each commit.
     pub(crate) fn stage_pending(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
-        for bytes in self.take_pending() {
-            self.stage(&bytes, context)?;
+        let pending = std::mem::take(&mut self.pending);
+        for bytes in fields(&pending) {
+            self.stage(bytes, context)?;
         }
         Ok(())
-    }
-
-    fn take_pending(&mut self) -> Vec<Vec<u8>> {
-        self.pending_bytes = 0;
-        std::mem::take(&mut self.pending)
     }
 
     fn stage(&mut self, bytes: &[u8], context: &mut Context<'_, '_>) -> Result<()> {
@@ -204,8 +197,9 @@ impl Publisher {
 
         let is_failing = self.is_failing(job, context)?;
         self.is_withholding |= is_failing;
-        for bytes in self.take_pending() {
-            let change = ResultChange::read(&bytes).ok_or(Error::Damaged)?;
+        let pending = std::mem::take(&mut self.pending);
+        for bytes in fields(&pending) {
+            let change = ResultChange::read(bytes).ok_or(Error::Damaged)?;
             self.write(job, change, context)?;
         }
 
@@ -389,6 +383,10 @@ fn write_public(job: &ViewJob, key: &[u8], value: Option<&[u8]>, context: &mut C
         headers: Headers::default(),
     };
     context.task.write_records([record]);
+}
+
+fn fields(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || split_field(&mut bytes))
 }
 
 fn page(entries: impl Iterator<Item = Entry>) -> Result<Vec<(Bytes, Bytes)>> {

@@ -41,7 +41,10 @@ use super::{
     store::{Context, Store},
     tables::StoredTable,
 };
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Instant,
+};
 use streams::{BoxError, Worker, WorkerContext, WorkerStep};
 
 const BACKLOG_RECORDS: usize = 5000;
@@ -82,6 +85,11 @@ impl ViewWorker {
         if job.plan.is_trunk() {
             control.publisher.trunk.get_or_insert_default();
             job.latest_branch_start.watch(task.waker());
+        }
+
+        // A server that has just started must not skip a bad record before it has asked the brokers.
+        if control.publisher.may_withhold {
+            job.is_upgrade_confirmed.store(true, Relaxed);
         }
 
         let epochs = Epochs::open(
