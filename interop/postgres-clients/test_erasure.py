@@ -254,6 +254,28 @@ def test_undo_keeps_a_dropped_view_only_within_the_deadline(start_dev):
     dev.stop()
 
 
+def test_a_failing_row_does_not_delay_an_erasure(start_dev):
+    dev = start_dev(f"mainstem.sql.erasure.ms={DEADLINE_S * 1000}")
+    dev.query("CREATE TABLE guests (name text PRIMARY KEY, n int)")
+    dev.query("INSERT INTO guests VALUES ('ada', 1), ('bob', 1), ('eve', 1)")
+    dev.query("CREATE MATERIALIZED VIEW portions AS SELECT name, 6 / n AS size FROM guests")
+    dev.query("FLUSH portions")
+
+    def published():
+        records = dev.query("SELECT rowkey::text, rowdeleted FROM topics.portions ORDER BY rowtime")
+        present = [key for key, is_deleted in dict(records).items() if not is_deleted]
+        return [name for name in ["ada", "bob", "eve"] if name in str(present)]
+
+    dev.query("UPDATE guests SET n = 0 WHERE name = 'bob'")
+    dev.query("DELETE FROM guests WHERE name = 'ada'")
+    until(lambda: published() == ["eve"])
+
+    dev.query("UPDATE guests SET n = 2 WHERE name = 'bob'")
+    dev.query("FLUSH portions")
+    assert published() == ["bob", "eve"]
+    dev.stop()
+
+
 def test_a_busy_cleaner_gets_to_a_single_deletion(start_dev):
     dev = start_dev("log.cleaner.backoff.ms=50", "log.cleaner.io.max.bytes.per.second=50000")
     busy = ["a", "b", "c"]

@@ -47,6 +47,7 @@ use streams::{
     Headers, OutputRecord, Partitioning,
     backend::{Backend, Entry, Order},
 };
+use withholding::Erasure;
 
 const PAGE_ENTRIES: usize = 256;
 /// Larger epochs are staged.
@@ -66,6 +67,9 @@ pub(crate) struct Publisher {
     /// Whether the records for the topic go to the store.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_withholding: bool,
+    /// Set while the topic may have values that withheld records replace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    erasure: Option<Erasure>,
     /// The changes that wait in memory for the end of their epoch, as one field after the other.
     #[serde(skip)]
     pending: Vec<u8>,
@@ -227,6 +231,12 @@ impl Publisher {
         // A sink can take back its choice to skip in the middle of a release.
         self.cursor.clear();
 
+        let now_ms = context.task.wall_time();
+        if self.erasure_due_ms(job).is_some_and(|due| due <= now_ms) {
+            self.erase(job, context)?;
+            return Ok(false);
+        }
+
         if std::mem::take(&mut self.needs_marker) || is_first {
             // Nobody must wait for a frozen view to catch up.
             let coverage = coverage
@@ -264,7 +274,9 @@ impl Publisher {
         for (key, value) in &entries {
             self.cursor = successor(key);
             if let Some(public_key) = withheld_public_key(key) {
-                self.inherit_withheld(job, public_key, context)?;
+                // It gets a tombstone, unless a row of this generation follows.
+                self.is_withholding = true;
+                self.withhold(job, public_key, None, context)?;
                 continue;
             }
 
@@ -332,7 +344,7 @@ impl Publisher {
 
         let public_value = (!is_deletion).then_some(change.public_value);
         if self.is_withholding {
-            return withholding::withhold(job, change.public_key, public_value, context);
+            return self.withhold(job, change.public_key, public_value, context);
         }
         write_public(job, change.public_key, public_value, context);
         Ok(())

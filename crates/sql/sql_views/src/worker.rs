@@ -459,7 +459,9 @@ impl Epochs {
     fn next_purging_epoch_ms(&self) -> Option<i64> {
         let interval_ms = self.job.purge_interval_ms?;
         let is_idle = !self.control.is_completing && !self.job.is_frozen;
-        is_idle.then_some(self.control.report.began_ms + interval_ms)
+        let regular_ms = self.control.report.began_ms + interval_ms;
+        let erasure_ms = self.control.publisher.erasure_due_ms(&self.job);
+        is_idle.then_some(erasure_ms.map_or(regular_ms, |it| it.min(regular_ms)))
     }
 
     /// Chooses the tick of the next epoch. Returns when to look again, if records wait for one.

@@ -6,6 +6,9 @@
 //! A later generation has another store, and writes only what differs from the log. So the log also
 //! notes each withheld key, in the transaction that changes its row. These notes have the form of
 //! warnings, and exist only beside an error.
+//!
+//! A deadline for deletions cannot wait for the error. Any withheld record may replace personal
+//! data, and none may show its value yet, so their keys then get tombstones.
 use super::{PAGE_ENTRIES, Publisher, write_public};
 use crate::{
     encoding::Area,
@@ -17,10 +20,26 @@ use crate::{
 use bytes::Bytes;
 use incremental::State;
 use query::SqlState;
+use serde::{Deserialize, Serialize};
 
 /// The first byte of a withheld record. No value in the store may be empty.
 const TOMBSTONE: u8 = 0;
 const VALUE: u8 = 1;
+
+/// The tombstones that a deadline for deletions asks for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Erasure {
+    /// When the first record since the last erasure was withheld.
+    since_ms: i64,
+    /// The key of the topic from which it goes on.
+    cursor: Vec<u8>,
+}
+
+struct WithheldRecord {
+    key: Vec<u8>,
+    value: Option<Vec<u8>>,
+}
 
 impl Publisher {
     /// Notes whether the failure with this key of the log is an error now.
@@ -55,69 +74,114 @@ impl Publisher {
         Ok(self.is_withholding && context.get(&stored_key(public_key))?.is_some())
     }
 
-    /// Takes over a key that an earlier generation has withheld. It gets a tombstone, unless a row of
-    /// this generation follows.
-    pub(super) fn inherit_withheld(
+    /// Stores a record for the topic, in the place of any earlier one with its key.
+    pub(super) fn withhold(
+        &mut self,
+        job: &ViewJob,
+        public_key: &[u8],
+        value: Option<&[u8]>,
+        context: &mut Context<'_, '_>,
+    ) -> Result<()> {
+        if self.erasure.is_none() {
+            self.erasure = Some(Erasure {
+                since_ms: context.task.wall_time(),
+                cursor: Vec::new(),
+            });
+        }
+
+        let key = stored_key(public_key);
+        if context.get(&key)?.is_none() {
+            let note = serde_json::to_vec(&Failure {
+                code: SqlState::DATA_EXCEPTION.0.to_owned(),
+                message: "a change is withheld from the topic".to_owned(),
+                count: 0,
+                is_warning: true,
+            })?;
+            context
+                .task
+                .write(&job.result_log, note_key(public_key), Some(note.into()));
+        }
+
+        let stored = match value {
+            Some(value) => [&[VALUE][..], value].concat(),
+            None => vec![TOMBSTONE],
+        };
+        Ok(context.put(&key, &stored)?)
+    }
+
+    /// Writes a page of the withheld records to the topic. Returns whether that was the last.
+    pub(super) fn release(&mut self, job: &ViewJob, context: &mut Context<'_, '_>) -> Result<bool> {
+        let records = withheld_page(&std::mem::take(&mut self.cursor), context)?;
+        for record in &records {
+            write_public(job, &record.key, record.value.as_deref(), context);
+            self.forget(job, &record.key, context)?;
+            self.cursor = successor(&record.key);
+        }
+
+        if records.is_empty() {
+            self.erasure = None;
+        }
+        Ok(records.is_empty())
+    }
+
+    /// Returns when the topic must lose the values that withheld records replace, if deletions have
+    /// a deadline. The later steps of an erasure leave only one interval of that.
+    pub(crate) fn erasure_due_ms(&self, job: &ViewJob) -> Option<i64> {
+        Some(self.erasure.as_ref()?.since_ms + job.purge_interval_ms? / 2)
+    }
+
+    /// Writes tombstones for a page of the withheld records. Their values go on waiting.
+    pub(super) fn erase(&mut self, job: &ViewJob, context: &mut Context<'_, '_>) -> Result<()> {
+        let Some(mut erasure) = self.erasure.take() else {
+            return Ok(());
+        };
+
+        let records = withheld_page(&erasure.cursor, context)?;
+        for record in &records {
+            write_public(job, &record.key, None, context);
+            if record.value.is_none() {
+                self.forget(job, &record.key, context)?;
+            }
+            erasure.cursor = successor(&record.key);
+        }
+
+        if !records.is_empty() {
+            self.erasure = Some(erasure);
+        }
+        Ok(())
+    }
+
+    /// Removes a record that the topic has got from the store, and its note from the log.
+    fn forget(
         &mut self,
         job: &ViewJob,
         public_key: &[u8],
         context: &mut Context<'_, '_>,
     ) -> Result<()> {
-        self.is_withholding = true;
-        withhold(job, public_key, None, context)
-    }
-
-    /// Writes a page of the withheld records to the topic. Returns whether that was the last.
-    pub(super) fn release(&mut self, job: &ViewJob, context: &mut Context<'_, '_>) -> Result<bool> {
-        let from = stored_key(&std::mem::take(&mut self.cursor));
-        let entries = context.scan(&from, &Area::Withheld.key(1, &[]), PAGE_ENTRIES)?;
-        let prefix_length = stored_key(&[]).len();
-
-        for (key, stored) in &entries {
-            let public_key = &key[prefix_length..];
-            let value = match stored.as_slice() {
-                [TOMBSTONE] => None,
-                [VALUE, value @ ..] => Some(value),
-                _ => return Err(Error::Damaged),
-            };
-            write_public(job, public_key, value, context);
-
-            let note_key = note_key(public_key);
-            context.task.write(&job.result_log, note_key, None);
-            context.delete(key)?;
-            self.needs_marker = true;
-            self.cursor = successor(public_key);
-        }
-        Ok(entries.is_empty())
+        self.needs_marker = true;
+        context
+            .task
+            .write(&job.result_log, note_key(public_key), None);
+        Ok(context.delete(&stored_key(public_key))?)
     }
 }
 
-/// Stores a record for the topic, in the place of any earlier one with its key.
-pub(super) fn withhold(
-    job: &ViewJob,
-    public_key: &[u8],
-    value: Option<&[u8]>,
-    context: &mut Context<'_, '_>,
-) -> Result<()> {
-    let key = stored_key(public_key);
-    if context.get(&key)?.is_none() {
-        let note = serde_json::to_vec(&Failure {
-            code: SqlState::DATA_EXCEPTION.0.to_owned(),
-            message: "a change is withheld from the topic".to_owned(),
-            count: 0,
-            is_warning: true,
-        })?;
-        let note_key = note_key(public_key);
-        context
-            .task
-            .write(&job.result_log, note_key, Some(note.into()));
-    }
+/// Returns some of the withheld records, from this key of the topic on.
+fn withheld_page(from: &[u8], context: &mut Context<'_, '_>) -> Result<Vec<WithheldRecord>> {
+    let entries = context.scan(&stored_key(from), &Area::Withheld.key(1, &[]), PAGE_ENTRIES)?;
+    let prefix_length = stored_key(&[]).len();
 
-    let stored = match value {
-        Some(value) => [&[VALUE][..], value].concat(),
-        None => vec![TOMBSTONE],
-    };
-    Ok(context.put(&key, &stored)?)
+    let mut records = Vec::new();
+    for (key, stored) in entries {
+        let value = match stored.as_slice() {
+            [TOMBSTONE] => None,
+            [VALUE, value @ ..] => Some(value.to_vec()),
+            _ => return Err(Error::Damaged),
+        };
+        let key = key[prefix_length..].to_vec();
+        records.push(WithheldRecord { key, value });
+    }
+    Ok(records)
 }
 
 fn stored_key(public_key: &[u8]) -> Vec<u8> {
