@@ -443,3 +443,20 @@ def test_an_array_of_json_schema_keeps_all_digits(topics):
 
     topics.run("CREATE SOURCE long_ids FROM KAFKA")
     assert topics.server.query("SELECT ids::text FROM long_ids") == [("{9007199254740993,0.10}",)]
+
+
+def test_a_key_that_is_a_column_passes_only_if_it_is_selected(topics):
+    topics.create("logins", 1)
+    topics.send("logins", (b"ada@example.com", b'{"id": 1}'))
+    topics.run(
+        "CREATE SOURCE logins (email text, id int) FROM KAFKA (key = 'email', key_format = 'text')"
+    )
+
+    for name, columns, key in [
+        ("masked_logins", "md5(email) AS who", None),
+        ("named_logins", "id, email AS who", b"ada@example.com"),
+    ]:
+        topics.run(
+            f"CREATE SINK {name} FROM (SELECT {columns} FROM logins) INTO KAFKA (topic = '{name}')"
+        )
+        assert [it.key() for it in topics.output(name)] == [key]

@@ -262,8 +262,20 @@ def test_a_sink_passes_each_delivery_on_once(dev):
         assert post(dev, "repeated", json.dumps({"n": number}), {"Webhook-Id": delivery}) == 200
 
     dev.query("FLUSH firsts")
-    written = dev.query("SELECT n, rowheaders ->> 'webhook-id' FROM topics.firsts ORDER BY n")
-    assert written == [(0, "a"), (1, "b")]
+    assert dev.query("SELECT n FROM topics.firsts ORDER BY n") == [(0,), (1,)]
+
+
+def test_a_sink_passes_the_headers_of_a_request_only_if_it_names_them(dev):
+    dev.query("CREATE SOURCE opened (page text) FROM WEBHOOK")
+    dev.query("CREATE SINK pages FROM (SELECT page FROM opened) INTO KAFKA (topic = 'pages')")
+    dev.query("""CREATE SINK traced FROM (SELECT page, rowheaders AS sent FROM opened)
+        INTO KAFKA (topic = 'traced', headers = 'sent')""")
+    assert post(dev, "opened", '{"page": "home"}', {"X-Forwarded-Email": "ada@example.com"}) == 200
+
+    dev.query("FLUSH")
+    email = "SELECT rowheaders ->> 'x-forwarded-email' FROM topics."
+    assert dev.query(email + "pages") == [(None,)]
+    assert dev.query(email + "traced") == [("ada@example.com",)]
 
 
 def signed(body):

@@ -36,6 +36,7 @@ mod placement;
 mod quotients;
 mod recency;
 mod scans;
+mod selection;
 mod sharing;
 mod sink;
 mod stored_lookups;

@@ -109,7 +109,7 @@ pub use rejections::{ProvideTopic, RejectedEntry, RejectedRecord, RejectionJob};
 pub use report::Report;
 pub use retry::{Retried, Retrier};
 pub use settling::{SettledTime, SourceWriters};
-pub use sink::{
+pub use sink::{InheritedParts, 
     PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob, ValueSource, WriteError,
 };
 

@@ -361,8 +361,9 @@ impl Batch {
                 .unwrap_or(now_ms),
         };
 
-        let record = record.filter(|_| sink.inherits_parts);
-        let headers = match (sink.headers, record) {
+        let parts = place.map(|it| sink.inherited_parts[it.source]);
+        let parts = parts.unwrap_or_default();
+        let headers = match (sink.headers, record.filter(|_| parts.has_headers)) {
             _ if let Some(fixed) = &sink.fixed_headers => fixed.clone(),
             (Some(column), _) => headers_of(&row[column])?,
             (None, Some(record)) => record.headers.clone(),
@@ -371,7 +372,8 @@ impl Batch {
 
         let key = match &sink.key {
             Some(writer) => self.write(&**writer, row)?,
-            None => record.and_then(|it| self.pass(it.key.as_ref())),
+            None if parts.has_key => record.and_then(|it| self.pass(it.key.as_ref())),
+            None => None,
         };
         let is_tombstone = sink.passes_tombstones && record.is_some_and(|it| it.value.is_none());
         let value = match &*sink.value {
@@ -391,7 +393,7 @@ impl Batch {
             let inherited = |is_passed: bool| record.filter(|_| is_passed).map(|it| &it.headers);
             with_valid_schema_ids(
                 headers,
-                inherited(sink.key.is_none()),
+                inherited(sink.key.is_none() && parts.has_key),
                 inherited(sink.passes_values()),
             )
         };

@@ -20,8 +20,8 @@ pub struct SinkJob {
     pub headers: Option<usize>,
     /// The headers of every event, in the place of its own.
     pub fixed_headers: Option<Headers>,
-    /// Whether an event may keep the key and the headers of its record.
-    pub inherits_parts: bool,
+    /// For each source, what an event may keep of its record.
+    pub inherited_parts: Vec<InheritedParts>,
     /// The number of the topic's partitions.
     pub partitions: i32,
     /// The number of partitions over which upserts are spread, unless they follow the topic.
@@ -34,6 +34,15 @@ pub struct SinkJob {
     pub is_draining: bool,
     /// Set for a sink of events, which could not take back what an outdated worker has written.
     pub request_admission: Option<RequestAdmission>,
+}
+
+/// The parts of a record that its events keep, unless the sink writes others.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct InheritedParts {
+    /// Whether they keep its key.
+    pub has_key: bool,
+    /// Whether they keep its headers.
+    pub has_headers: bool,
 }
 
 /// Where the values of a sink come from.

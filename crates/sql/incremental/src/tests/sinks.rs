@@ -162,3 +162,26 @@ fn quotients_are_followed_to_the_columns_of_a_sink() {
     let grouped = "SELECT n, sum(price), avg(price), max(price / 3) FROM users GROUP BY n";
     assert_eq!(quotients(grouped), [2, 3]);
 }
+
+#[test]
+fn a_column_is_selected_only_if_each_event_has_it_unchanged() {
+    for (sql, expected) in [
+        ("SELECT price, id FROM events WHERE n > 0", true),
+        ("SELECT DISTINCT ON (n) price, id FROM events", true),
+        ("SELECT price FROM events", false),
+        ("SELECT price FROM events WHERE id > 0", false),
+        ("SELECT DISTINCT ON (id) price FROM events", false),
+        ("SELECT id + 1 FROM events", false),
+        (
+            "SELECT id FROM events UNION ALL SELECT -id FROM events",
+            false,
+        ),
+    ] {
+        let plan = Database::default().sink(sql, 1, &[]).unwrap();
+        let selects_id = plan.sources().iter().enumerate().all(|(index, source)| {
+            let id = source.table.columns.iter().position(|it| it.name == "id");
+            plan.selects(index, id.unwrap())
+        });
+        assert_eq!(selects_id, expected, "{sql}");
+    }
+}

@@ -158,6 +158,20 @@ impl RecordSource {
         columns
     }
 
+    /// Returns the indexes of the columns that a declaration reads from the keys of the records.
+    pub(crate) fn key_positions(&self) -> Vec<usize> {
+        if !matches!(self.kind, RecordKind::Stream | RecordKind::Table) {
+            return Vec::new();
+        }
+
+        let scanned = self.scanned_columns();
+        let is_key = |position: &usize| {
+            let column = self.fields[*position].index.and_then(|it| scanned.get(it));
+            column.is_some_and(|it| it.place == Place::Key)
+        };
+        (0..self.fields.len()).filter(is_key).collect()
+    }
+
     pub(crate) fn columns_in(&self, place: Place<'static>) -> Vec<StoredColumn<'_>> {
         let mut columns = parse_columns(&self.schema);
         columns.retain(|it| it.place == place);

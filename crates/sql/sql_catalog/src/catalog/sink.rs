@@ -3,7 +3,7 @@
 //! The query belongs to an *unlisted view*: a relation that no statement can name or read. So a sink
 //! gets its owner, its dependencies, its workers and its status as a materialized view does.
 use super::{
-    definition::Definition,
+    definition::{Definition, ViewSource},
     objects::Objects,
     relation::{Generations, Relation, RelationKind},
     source::RecordFormat,
@@ -141,6 +141,22 @@ impl Definition {
         encoding == Some(ValueEncoding::Original)
             && self.sources[source].is_append_only()
             && self.plan.is_driven_by(source)
+    }
+
+    /// Whether the keys of a source's records have a column that the sink's query leaves out.
+    pub fn hides_key_of(&self, source: usize) -> bool {
+        if self.output().is_some_and(|it| it.layout.passes_records()) {
+            return false;
+        }
+
+        let key = match &self.sources[source] {
+            ViewSource::Topic(topic) => topic.key_positions(),
+            ViewSource::Records(records) => records.key_positions(),
+            ViewSource::Undeclared(_) | ViewSource::Table(_) | ViewSource::View { .. } => {
+                Vec::new()
+            }
+        };
+        key.iter().any(|it| !self.plan.selects(source, *it))
     }
 }
 

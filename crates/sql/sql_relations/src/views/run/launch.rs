@@ -214,6 +214,7 @@ fn job(
         Some(output) => Destination::Sink(sink_job(
             view,
             output,
+            context.engine.current().objects(),
             context.environment.host.registry.as_ref(),
             wait,
         )?),

@@ -11,10 +11,11 @@ use row_formats::{
 use schema::registry::Registry;
 use sql_catalog::catalog::{
     definition::{Definition, DefinitionKind},
+    objects::Objects,
     sink::{RecordLayout, SinkOutput, ValueEncoding},
 };
 use sql_runtime::runtime::outage::RegistryWait;
-use sql_views::{RowWriter, SinkJob, ValueSource, WriteError};
+use sql_views::{InheritedParts, RowWriter, SinkJob, ValueSource, WriteError};
 use std::sync::Arc;
 use streams::Headers;
 use table::events::{TYPES_HEADER, types_header};
@@ -22,6 +23,7 @@ use table::events::{TYPES_HEADER, types_header};
 pub(crate) fn sink_job(
     view: &Definition,
     output: &SinkOutput,
+    objects: &Objects,
     registry: Option<&Arc<dyn Registry>>,
     wait: &Arc<RegistryWait>,
 ) -> Result<SinkJob> {
@@ -49,12 +51,32 @@ pub(crate) fn sink_job(
         headers: output.layout.headers,
         fixed_headers: feeds_connector.then(|| type_headers(&view.plan)),
         partitions: output.partitions,
-        inherits_parts: output.inherits_parts,
+        inherited_parts: inherited_parts(view, output, objects),
         resumptions: resumptions(view),
         stops_at_bad_record: !view.skips_errors,
         is_draining: false,
         request_admission: None,
     })
+}
+
+/// An event must not show what its query leaves out: a key that is a column, or the headers of a
+/// webhook's request, which can name its sender.
+fn inherited_parts(
+    view: &Definition,
+    output: &SinkOutput,
+    objects: &Objects,
+) -> Vec<InheritedParts> {
+    let mut all = Vec::new();
+    for (index, source) in view.sources.iter().enumerate() {
+        let has_requests = objects
+            .sources()
+            .any(|(_, it)| it.webhook().is_some() && it.rows.topic == source.topic());
+        all.push(InheritedParts {
+            has_key: output.inherits_parts && !view.hides_key_of(index),
+            has_headers: output.inherits_parts && !has_requests,
+        });
+    }
+    all
 }
 
 /// Tells a connector the types of the columns.
