@@ -322,3 +322,16 @@ test("a flow of a hundred views has few boxes, which lead to each view", async (
   await ui.seen("panels.p60");
   assert.equal(await page.locator(".node").count(), 3);
 });
+
+test("a source of a compacted topic has a key, or says that it appends", async () => {
+  const compacted = ["--config", "cleanup.policy=compact"];
+  await mainstem(["topic", "create", "homes", ...compacted, "-b", dev.kafka]);
+  await mainstem(["produce", "homes", "-K", "|", "-b", dev.kafka], 'ada|{"city": "Bern"}\n');
+  await ui.visit("topics/homes");
+  await ui.press("Create source");
+  await ui.seen(/envelope = 'append'/, ui.dialog);
+
+  await ui.dialog.getByLabel("Primary key").fill("owner_name");
+  await ui.confirm("Create source");
+  await ui.seen(/PRIMARY KEY \(owner_name\)/, page.getByRole("group", { name: "Definition" }));
+});

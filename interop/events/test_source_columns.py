@@ -260,6 +260,10 @@ def test_a_compacted_topic_needs_a_key_or_an_envelope(dev):
         dev.query(moves.format(options))
         assert ("Lyon",) in dev.query("TABLE moves")
 
+    exported = dev.query("SHOW CREATE SOURCE moves")[0][-1]
+    dev.query("DROP SOURCE moves")
+    dev.query(exported)
+
 
 def test_a_key_that_contradicts_its_value_warns_and_never_advises_compaction(dev):
     send(dev, "orders", {"id": 1}, {"id": 2}, key="7")

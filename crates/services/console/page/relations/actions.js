@@ -1,6 +1,6 @@
 /** What can be done with each kind of relation. A person sees each statement before it runs. */
-/** @import { Relation } from "../types.js" */
-import { explain, setup } from "../api.js";
+/** @import { Config, Relation } from "../types.js" */
+import { explain, get, setup, url } from "../api.js";
 import { address, go } from "../router.js";
 import { ask, toast } from "../ui/dialog.js";
 import { h } from "../ui/dom.js";
@@ -11,6 +11,12 @@ import { loadDefinition, loadDirectory, runDrop, runStatement } from "./load.js"
 /** @typedef {(warnings: string[]) => unknown} Warn Shows the warnings of a statement. */
 
 const MAX_EDITOR_ROWS = 16;
+
+const KEY_OF_OTHER_TOPIC =
+  "If each record replaces the earlier one of its key, name the column of that key.";
+const KEY_OF_COMPACTED_TOPIC =
+  "This topic is compacted. For the present row of each key, name the column of that key. " +
+  "Without one, each record is a row, also if a later one replaces it.";
 
 /** @param {Relation} relation @param {AbortSignal} signal @param {Warn} warn */
 export function actionsOf(relation, signal, warn) {
@@ -45,12 +51,24 @@ export function actionsOf(relation, signal, warn) {
   ];
 }
 
+/** Without the right to read the topic's settings, the server decides. @param {string} topic */
+async function isCompacted(topic) {
+  /** @type {{ configs: Config[] }} */
+  const { configs } = await get(url`api/topics/${topic}/configs`).catch(() => ({ configs: [] }));
+  return configs.some((it) => it.name === "cleanup.policy" && it.value?.includes("compact"));
+}
+
 /** Creates a source that takes its columns from a topic, and opens its page. @param {string} topic */
-export function createSource(topic) {
+export async function createSource(topic) {
+  const needsChoice = await isCompacted(topic);
   const statement = codeBlock("Statement");
   const write = () => {
-    statement.textContent = `CREATE SOURCE ${name.value} FROM KAFKA (topic = '${topic}');`;
+    const columns = key.value ? ` (*, PRIMARY KEY (${key.value}))` : "";
+    const envelope = needsChoice && !key.value ? ", envelope = 'append'" : "";
+    const options = `topic = '${topic}'${envelope}`;
+    statement.textContent = `CREATE SOURCE ${name.value}${columns} FROM KAFKA (${options});`;
   };
+  const key = input({ oninput: write });
   const name = input({
     required: true,
     value: topic.toLowerCase().replace(/\W/g, "_").replace(/^\d/, "_$&"),
@@ -66,6 +84,7 @@ export function createSource(topic) {
         name,
         "The source takes its format and its columns from the topic. You can edit them afterwards.",
       ),
+      field("Primary key", key, needsChoice ? KEY_OF_COMPACTED_TOPIC : KEY_OF_OTHER_TOPIC),
       statement,
     ],
     confirm: "Create source",

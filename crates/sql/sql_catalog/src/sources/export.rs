@@ -37,9 +37,8 @@ impl DeclaredSource {
                     &rows.key_format,
                 )));
             }
-            if rows.is_keyed() {
-                options.push(plain(chosen(&declared::SOURCE_ENVELOPE, &rows.envelope)));
-            }
+            // Over a compacted topic, even `append` must be written.
+            options.push(plain(chosen(&declared::SOURCE_ENVELOPE, &rows.envelope)));
         }
 
         options.extend(further_options(rows).into_iter().map(plain));
