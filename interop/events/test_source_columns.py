@@ -346,7 +346,7 @@ VALUES = [
 
 
 @pytest.mark.parametrize("kind", ["int4", "int8", "numeric", "float8", "jsonb", "timestamptz"])
-def test_a_record_is_bad_whether_or_not_its_column_is_read(dev, kind):
+def test_a_record_is_bad_only_if_its_column_is_read(dev, kind):
     def cast(value):
         text = json.loads(value) if value.startswith('"') and kind != "jsonb" else value
         try:
@@ -359,7 +359,22 @@ def test_a_record_is_bad_whether_or_not_its_column_is_read(dev, kind):
 
     expected = [(offset, *row) for offset, value in enumerate(VALUES) for row in cast(value)]
     assert dev.query(f"SELECT rowoffset, v::text FROM of_{kind}") == expected
-    assert dev.query(f"SELECT rowoffset FROM of_{kind}") == [row[:1] for row in expected]
+    assert dev.query(f"SELECT count(*) FROM of_{kind}") == [(len(VALUES),)]
+
+
+def test_a_column_that_no_query_reads_costs_no_row(dev):
+    send(dev, "sold", {"amount": 10, "zip": 3011})
+    dev.query("CREATE SOURCE sold FROM KAFKA")
+    send(dev, "sold", {"amount": 90, "zip": "N1 9GU"})
+    check_query_and_view(dev, "sold_in_all", "SELECT sum(amount) FROM sold", [(100,)])
+
+    send(dev, "aged", {"name": "ada", "age": 30}, key="1")
+    dev.query("CREATE SOURCE aged (id int PRIMARY KEY, name text, age int) FROM KAFKA")
+    dev.query("CREATE SINK names FROM (SELECT id, name FROM aged) INTO KAFKA (topic = 'names')")
+    dev.query("FLUSH names")
+    send(dev, "aged", {"name": "eve", "age": 30.5}, key="1")
+    dev.query("FLUSH names")
+    assert dev.query("SELECT name FROM topics.names ORDER BY rowoffset") == [("ada",), ("eve",)]
 
 
 def test_a_generated_time_closes_windows(dev):
@@ -370,7 +385,7 @@ def test_a_generated_time_closes_windows(dev):
         sender text GENERATED ALWAYS AS (upper(rowkey)) STORED NOT NULL,
         WATERMARK FOR seen AS seen - INTERVAL '0 seconds') FROM KAFKA (idle_timeout = 'unlimited')""")
 
-    rows, warning = with_warnings(dev, "SELECT count(*) FROM ticks")
+    rows, warning = with_warnings(dev, "SELECT count(seen) FROM ticks")
     assert rows == [(3,)]
     assert 'offset 2 of ticks-0: column "seen"' in warning
 

@@ -90,8 +90,8 @@ def test_records_are_read_as_postgres_reads_them(dev: Dev, postgres: Server) -> 
         check_readers(dev, subscriber, postgres.query("TABLE events"))
         assert "skipped 8 records" in subscriber.warnings[-1]
 
-    rows, warning = with_warnings(dev, "SELECT rowpartition, rowoffset FROM events")
-    assert rows == [(1, 8), (1, 9)]
+    rows, warning = with_warnings(dev, "SELECT rowpartition, rowoffset, * FROM events")
+    assert [it[:2] for it in rows] == [(1, 8), (1, 9)]
     assert 'offset 0 of events-1: column "id"' in warning
     assert "in part: 8" in with_warnings(dev, "TABLE events_view")[1]
     assert len(dev.query("DESCRIBE events")) == len(dev.query("TABLE events")[0])

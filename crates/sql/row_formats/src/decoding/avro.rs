@@ -5,7 +5,7 @@
 pub(super) mod promotion;
 
 use super::{
-    decimals::{MAX_DECIMAL_SIZE, decimal},
+    decimals::decimal,
     values::{DAY_MICROS, DAYS, is_in_capitals, misfit},
 };
 use crate::source::reader_schema::{ReaderContent, ReaderField, with_structs};
@@ -219,27 +219,6 @@ impl Shape {
                     }
             )
         })
-    }
-
-    /// Up to how many bytes a nested value without a zero byte is sure to fit a column's type.
-    pub(super) fn max_sure_bytes(&self, kind: Type) -> usize {
-        let has_odd_scale = |it: &Self| matches!(it, Self::Decimal { scale } if scale.unsigned_abs() as usize > MAX_DECIMAL_SIZE);
-        match (self, kind) {
-            _ if self.contains(&|it| matches!(it, Self::Promoted(_))) => 0,
-            (Self::List(items), Type::Array(element)) => match (&**items, *element) {
-                (Self::Scalar(Type::Int4), Type::Int8) => usize::MAX,
-                (Self::Scalar(own), wanted) if *own == wanted && wanted != Type::Float8 => {
-                    usize::MAX
-                }
-                _ => 0,
-            },
-            (_, Type::Jsonb) if self.can_fail() || self.contains(&has_odd_scale) => 0,
-            (_, Type::Jsonb) if self.contains(&|it| matches!(it, Self::Decimal { .. })) => {
-                MAX_DECIMAL_SIZE
-            }
-            (_, Type::Jsonb) => usize::MAX,
-            _ => 0,
-        }
     }
 
     /// Whether its `jsonb` misleads without a reader's schema: a timestamp lacks its zone, or a key

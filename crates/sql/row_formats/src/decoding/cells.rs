@@ -28,9 +28,6 @@ pub(super) trait RecordFields {
     /// Whether the record itself has something other than null.
     fn has_value(&self, column: usize) -> bool;
 
-    /// Whether the value is sure to fit a type without a modifier, and is not NULL.
-    fn surely_fits(&self, column: usize, kind: Type) -> bool;
-
     fn cell(&self, column: usize, cells: &Cells) -> Result<Value>;
 }
 
@@ -47,11 +44,6 @@ impl RecordFields for JsonFields<'_, '_> {
 
     fn has_value(&self, column: usize) -> bool {
         self.fields[column].value != RawJson::Null
-    }
-
-    #[inline]
-    fn surely_fits(&self, column: usize, kind: Type) -> bool {
-        !self.conventions.is_debezium() && shortcuts::surely_fits(self.fields[column].value, kind)
     }
 
     #[inline]

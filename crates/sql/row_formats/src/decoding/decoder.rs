@@ -83,29 +83,29 @@ impl SourceDecoder {
         Ok(decoder.reading(&all))
     }
 
-    /// Makes its rows have exactly these columns, which may be hidden ones.
+    /// Makes its rows have exactly these columns, which may be hidden ones. The others are not
+    /// decoded.
     pub fn reading(mut self, columns: &[usize]) -> Self {
         self.layout = Layout::new(&self.source, columns);
 
-        let built = self.layout.fields.iter().filter(|it| it.position.is_some());
+        // A stream needs its keys only for their columns.
+        self.key = self.source.key_positions();
+        let built = Vec::from_iter(self.layout.fields.iter().map(|it| it.column));
+        if !self.source.is_keyed() && !self.layout.reads_key() {
+            self.key.clear();
+        }
+
         let is_watched = |column: &usize| {
             self.source.can_have_reader_schema()
                 && self.cells.reader[*column].is_none()
                 && !self.key.contains(column)
         };
-        self.value_reader.watched_columns = built.map(|it| it.column).filter(is_watched).collect();
+        self.value_reader.watched_columns = built.into_iter().filter(is_watched).collect();
         self
     }
 
-    /// Makes the decoder of a stream neither decode nor check the columns that it does not read.
-    pub fn ignoring_unread_columns(mut self) -> Self {
-        self.layout.fields.retain(|it| it.position.is_some());
-        self.layout.generated.retain(|it| it.0.position.is_some());
-
-        let fields = &self.layout.fields;
-        if !fields.iter().any(|it| self.key.contains(&it.column)) {
-            self.key.clear();
-        }
+    /// Makes it note no fields that the source lacks, for a reader that passes whole records on.
+    pub fn ignoring_new_fields(mut self) -> Self {
         self.source.warns_of_new_fields = false;
         self
     }
@@ -355,8 +355,8 @@ impl SourceDecoder {
 
         if !self.layout.generated.is_empty() {
             self.generate(key, &mut row)?;
-            row.truncate(self.layout.wanted);
         }
+        row.truncate(self.layout.wanted);
         Ok(Some(row))
     }
 
@@ -439,11 +439,8 @@ impl SourceDecoder {
         row: &mut [Value],
     ) -> Result<()> {
         for target in &self.layout.fields {
-            let column = &self.cells.columns[target.column];
-            let may_skip = target.position.is_none() && column.modifier < 0;
             let value = match target.in_key(key) {
                 Some(in_key) => self.key_cell(target.column, in_key, fields),
-                None if may_skip && fields.surely_fits(target.column, column.kind) => continue,
                 None => fields.cell(target.column, &self.cells)?,
             };
             target.put(value, row);
@@ -470,7 +467,6 @@ impl SourceDecoder {
         }
     }
 
-    /// Computes all generated columns, because a record is bad if one of them fails.
     fn generate(&self, key: &[Value], row: &mut Vec<Value>) -> Result<()> {
         let idle = self.evaluators.lock().pop();
         let mut evaluator = idle.unwrap_or_else(|| evaluator(0));

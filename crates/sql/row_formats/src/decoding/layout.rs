@@ -1,26 +1,27 @@
 //! Pure: says where a decoder puts each column in the row that it builds.
 //!
-//! A row begins with the columns that its reader wants. Then come those that only generated columns
-//! need, which are cut off in the end.
+//! A row begins with the columns that its reader wants. Then come those of the primary key, and the
+//! inputs of generated columns, which are cut off in the end. No other column is decoded, so none can
+//! make a record bad.
 use crate::source::{RecordPart, TopicSource};
 use query::{Value, algebra::Expression};
 
 pub(super) struct Layout {
     pub wanted: usize,
     pub width: usize,
-    /// The declared columns that come from a record's key or value.
+    /// The needed columns that come from a record's key or value.
     pub fields: Vec<Target>,
     /// The hidden columns that are needed, with their positions.
     pub parts: Vec<(RecordPart, usize)>,
-    /// The generated columns. Their expressions read the row.
+    /// The needed generated columns. Their expressions read the row.
     pub generated: Vec<(Target, Expression)>,
 }
 
 /// Where a declared column goes.
 pub(super) struct Target {
     pub column: usize,
-    /// Its position in the row, or `None` if it is only checked.
-    pub position: Option<usize>,
+    /// Its position in the row.
+    position: usize,
     /// Its position among the columns of the key.
     key_position: Option<usize>,
 }
@@ -34,25 +35,14 @@ impl Target {
 
     #[inline]
     pub(super) fn put(&self, value: Value, row: &mut [Value]) {
-        if let Some(position) = self.position {
-            row[position] = value;
-        }
+        row[self.position] = value;
     }
 }
 
 impl Layout {
     /// No column may be wanted twice.
     pub(super) fn new(source: &TopicSource, wanted: &[usize]) -> Self {
-        let mut needed = wanted.to_vec();
-        for input in source
-            .generated
-            .iter()
-            .flat_map(|it| it.expression.compiled.columns())
-        {
-            if !needed.contains(&input) {
-                needed.push(input);
-            }
-        }
+        let needed = needed_columns(source, wanted);
         let position = |column| needed.iter().position(|it| *it == column);
         let input_position = |column| position(column).expect("the row has all inputs");
 
@@ -60,9 +50,12 @@ impl Layout {
         let mut fields = Vec::new();
         let mut generated = Vec::new();
         for column in 0..source.description.columns.len() {
+            let Some(position) = position(column) else {
+                continue;
+            };
             let target = Target {
                 column,
-                position: position(column),
+                position,
                 key_position: key.iter().position(|it| *it == column),
             };
             match source.expression_of(column) {
@@ -85,4 +78,34 @@ impl Layout {
             generated,
         }
     }
+
+    /// Whether some column comes from a record's key.
+    pub(super) fn reads_key(&self) -> bool {
+        let generated = self.generated.iter().map(|(target, _)| target);
+        let mut targets = self.fields.iter().chain(generated);
+        targets.any(|it| it.key_position.is_some())
+    }
+}
+
+/// Returns the columns of a row, in their order.
+fn needed_columns(source: &TopicSource, wanted: &[usize]) -> Vec<usize> {
+    // Every reader of a table relies on its key, which the value must not contradict.
+    let mut further = Vec::new();
+    if source.is_keyed() {
+        further = source.key_positions();
+    }
+
+    for generated in &source.generated {
+        if wanted.contains(&generated.column) || further.contains(&generated.column) {
+            further.extend(generated.expression.compiled.columns());
+        }
+    }
+
+    let mut needed = wanted.to_vec();
+    for column in further {
+        if !needed.contains(&column) {
+            needed.push(column);
+        }
+    }
+    needed
 }

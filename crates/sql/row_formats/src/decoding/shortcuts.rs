@@ -1,4 +1,4 @@
-//! Pure: converts and checks the usual values of JSON without PostgreSQL's general parsers.
+//! Pure: converts the usual values of JSON without PostgreSQL's general parsers.
 //!
 //! Invariant: a shortcut gives what `values` would give, or else nothing. It never reports an error.
 use crate::record_parts::RawJson;
@@ -8,10 +8,6 @@ use schema::data::Decimal;
 
 /// So many digits fit an `i64`.
 const SHORT_NUMBER_BYTES: usize = 18;
-/// So many fit an `i32`.
-const SHORT_INTEGER_BYTES: usize = 9;
-/// A shorter document has neither too many values for `jsonb`, nor a number with too many digits.
-const SHORT_DOCUMENT_BYTES: usize = 4000;
 
 #[inline]
 pub(super) fn convert(json: RawJson<'_>, kind: Type) -> Option<Value> {
@@ -33,40 +29,6 @@ pub(super) fn convert(json: RawJson<'_>, kind: Type) -> Option<Value> {
         }
         _ => return None,
     })
-}
-
-/// Whether a value is sure to fit a type without a modifier, and is not NULL. It spares the
-/// allocations for a column that nobody reads.
-#[inline]
-pub(super) fn surely_fits(json: RawJson<'_>, kind: Type) -> bool {
-    match (json, kind) {
-        (RawJson::PlainString(_), Type::Text | Type::Varchar | Type::Jsonb) => true,
-        (RawJson::Number(text), Type::Int8) => {
-            text.len() <= SHORT_NUMBER_BYTES && text.bytes().all(|it| it.is_ascii_digit())
-        }
-        (RawJson::Number(text), Type::Int4) => {
-            text.len() <= SHORT_INTEGER_BYTES && text.bytes().all(|it| it.is_ascii_digit())
-        }
-        (RawJson::Other(text), Type::Text | Type::Varchar) => {
-            text.starts_with('"') && has_no_zero(text)
-        }
-        (RawJson::Number(text), Type::Numeric | Type::Float8) => {
-            text.len() <= SHORT_NUMBER_BYTES && !may_have_exponent(text)
-        }
-        (RawJson::Object(text) | RawJson::Other(text), Type::Jsonb) => {
-            text.len() < SHORT_DOCUMENT_BYTES && !may_have_exponent(text) && has_no_zero(text)
-        }
-        _ => false,
-    }
-}
-
-fn has_no_zero(json: &str) -> bool {
-    !json.contains('\0') && !json.contains("\\u0000")
-}
-
-fn may_have_exponent(text: &str) -> bool {
-    let mut pairs = text.as_bytes().windows(2);
-    pairs.any(|pair| matches!(pair, [b'0'..=b'9', b'e' | b'E']))
 }
 
 #[inline]

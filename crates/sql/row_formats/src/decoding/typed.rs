@@ -1,4 +1,4 @@
-//! Pure: converts and checks the fields of Avro and Protobuf that have the types of their columns.
+//! Pure: converts the fields of Avro and Protobuf that have the types of their columns.
 //!
 //! Invariant: as in `shortcuts`, a conversion gives what `values` would give for the field's JSON,
 //! or else nothing. So only a column of a foreign type, or an error, needs that text.
@@ -88,27 +88,6 @@ pub(super) fn convert_nested(
         _ => RawField::Integer(integer_of(value)?),
     };
     convert(raw, shape, kind, unit)
-}
-
-/// Whether a scalar is sure to fit a type without a modifier, and is not NULL. It spares the
-/// allocations for a column that nobody reads.
-#[inline]
-pub(super) fn surely_fits(raw: RawField<'_>, shape: &Shape, kind: Type) -> bool {
-    match (raw, shape, kind) {
-        (_, Shape::Promoted(_), _) => false,
-        (RawField::String(text), _, Type::Text | Type::Varchar) => has_no_zero(text),
-        (
-            RawField::Integer(_) | RawField::QuotedInteger(_),
-            Shape::Scalar(_),
-            Type::Int8 | Type::Numeric | Type::Float8,
-        )
-        | (RawField::Float32(_), _, Type::Float8)
-        | (RawField::Bytes(_), Shape::Scalar(_), Type::Bytea) => true,
-        (RawField::Bytes(bytes), &Shape::Decimal { scale }, Type::Numeric) => {
-            is_usual_decimal(bytes, scale)
-        }
-        _ => false,
-    }
 }
 
 #[inline]

@@ -6,7 +6,7 @@ use super::{
     avro::{Reading, Shape, aliases_of, promotion::Expected},
     cells::{Cells, RecordFields},
     field_names::FieldNames,
-    protobuf, shortcuts, typed,
+    protobuf, typed,
     values::{Conventions, misfit},
 };
 use crate::{
@@ -30,9 +30,6 @@ use std::sync::{
 
 /// The records of a schema with so many fields need no allocation.
 const FIELDS_ON_STACK: usize = 24;
-
-/// A nested value with fewer parts is far from the limit of `jsonb`.
-const MAX_SURE_VALUES: u32 = 10_000;
 
 pub(super) enum ParsedSchema {
     /// With Connect's model of it.
@@ -88,8 +85,6 @@ enum Origin {
     Field {
         index: usize,
         shape: Shape,
-        /// See [`Shape::max_sure_bytes`].
-        max_sure_bytes: usize,
     },
     /// The JSON of the reader's default.
     Default(String),
@@ -233,7 +228,7 @@ impl WriterSchema {
 
     /// Returns what it shows of a column about which the reader's schema says nothing.
     pub(super) fn sign_of(&self, column: usize, wanted: &Wanted<'_>) -> Option<Sign> {
-        let Origin::Field { index, shape, .. } = &self.origins[column] else {
+        let Origin::Field { index, shape } = &self.origins[column] else {
             let has_alias = self.fields_by_alias(wanted)[column].is_some();
             return Some(if has_alias {
                 Sign::Misread
@@ -274,11 +269,7 @@ impl WriterSchema {
             };
 
             let shape = self.shape_of(index, of_this_record.map(|it| &it.field));
-            Origin::Field {
-                index,
-                max_sure_bytes: shape.max_sure_bytes(wanted.columns[column].kind),
-                shape,
-            }
+            Origin::Field { index, shape }
         };
         wanted.reader.iter().enumerate().map(origin).collect()
     }
@@ -480,33 +471,9 @@ impl RecordFields for ScannedRecord<'_> {
     }
 
     #[inline]
-    fn surely_fits(&self, column: usize, kind: Type) -> bool {
-        let Origin::Field {
-            index,
-            shape,
-            max_sure_bytes,
-        } = &self.schema.origins[column]
-        else {
-            return false;
-        };
-
-        match self.fields[*index] {
-            RawField::Encoded {
-                bytes,
-                value_count,
-                has_zero_byte,
-            } => bytes.len() < *max_sure_bytes && value_count < MAX_SURE_VALUES && !has_zero_byte,
-            RawField::Json { start, end } => {
-                raw_json(&self.json[start..end]).is_ok_and(|it| shortcuts::surely_fits(it, kind))
-            }
-            scalar => typed::surely_fits(scalar, shape, kind),
-        }
-    }
-
-    #[inline]
     fn cell(&self, column: usize, cells: &Cells) -> Result<Value> {
         match &self.schema.origins[column] {
-            Origin::Field { index, shape, .. } => {
+            Origin::Field { index, shape } => {
                 let kind = cells.kind(column);
                 match typed::convert(self.fields[*index], shape, kind, cells.timestamp_unit) {
                     Some(value) => cells.converted_cell(column, value),

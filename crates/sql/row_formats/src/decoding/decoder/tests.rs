@@ -155,7 +155,7 @@ const PROTOBUF_FIELDS: &[(&str, &[&str])] = &[
     ("google.protobuf.Timestamp", &[r#""2026-01-31T10:00:00.000001Z""#]),
 ];
 
-/// Checks a field in a column of each type, whether or not somebody reads it.
+/// Checks a field in a column of each type. One that nobody reads counts as undeclared.
 fn check_against_json(topic: &Topic, field: &str, value: &str) {
     let record = topic.write(field, &format!(r#"{{"a":{value}}}"#));
     let plain = Topic::new(RecordFormat::Json);
@@ -174,12 +174,12 @@ fn check_against_json(topic: &Topic, field: &str, value: &str) {
             "{field} {value} as {kind}"
         );
 
-        let is_good = decode(&typed, None, &record).is_ok();
         for (format, bytes) in [(topic, &record), (&plain, &json)] {
+            let without_column = format.decoder(&format.source("other text"));
             let unread = format.decoder(&format.source(&column)).reading(&[]);
             assert_eq!(
                 decode(&unread, None, bytes).is_ok(),
-                is_good,
+                decode(&without_column, None, bytes).is_ok(),
                 "{field} {value} as {kind}"
             );
         }

@@ -161,7 +161,7 @@ fn job(
                 let columns = &view.plan.sources()[source_index].columns;
                 let mut decoder = wait.decoder(source, registry)?.reading(columns);
                 if view.passes_records_of(source_index) {
-                    decoder = decoder.ignoring_unread_columns();
+                    decoder = decoder.ignoring_new_fields();
                 }
                 context
                     .services
