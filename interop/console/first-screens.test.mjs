@@ -125,6 +125,7 @@ onEachScreen(
 
 test("the note about an unreadable record leads to its reason", async () => {
   await produce("oops\n");
+  await sql("ALTER SOURCE clicks SKIP BAD RECORDS; FLUSH visits;");
   await ui.visit("relations/views/visits");
   await ui.follow("Show the rejected rows", finding("has 1 record that it could not read"));
   await page.getByRole("row", { name: /no JSON.*oops/ }).waitFor();

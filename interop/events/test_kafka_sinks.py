@@ -363,6 +363,35 @@ def test_upserts_skip_a_record_of_a_stream_without_a_rebuild(clicks):
     assert [it["total"] for it in values(clicks.output())] == [10, 15]
 
 
+def test_an_unreadable_record_withholds_all_totals_until_its_source_skips_it(clicks):
+    def published():
+        return [[total for _, total in totals(clicks, name)] for name in ["out", "sum"]]
+
+    def flush():
+        clicks.query("FLUSH {0}_out")
+        clicks.query("FLUSH {0}_sum")
+
+    query = "SELECT who AS city, sum(ms) AS total FROM {0} GROUP BY who"
+    clicks.send('{"who": 1, "ms": 10}', partition=0)
+    clicks.sink(query)
+    clicks.query(f"CREATE MATERIALIZED VIEW {{0}}_sum WITH (kafka_topic = '{{0}}_sum') AS {query}")
+    flush()
+
+    # No rebuild could find the earlier records, and the statement covers no later one.
+    for whole in [[10], [10, 15]]:
+        clicks.command("topic", "empty", clicks.name, "--yes")
+        clicks.send('{"who": 1, "ms": "slow"}', partition=0)
+        clicks.send('{"who": 1, "ms": 5}', partition=0)
+        for name in ["{0}_out", "{0}_sum"]:
+            with pytest.raises(psycopg.DataError, match="SKIP BAD RECORDS"):
+                clicks.query(f"FLUSH {name}")
+        assert published() == [whole, whole]
+
+        clicks.query("ALTER SOURCE {0} SKIP BAD RECORDS")
+        flush()
+    assert published() == [[10, 15, 20], [10, 15, 20]]
+
+
 def test_a_key_of_plain_numeric_is_refused_with_advice_that_works(clicks):
     clicks.query("CREATE TABLE {0}_prices (id numeric PRIMARY KEY, price int)")
     clicks.query("INSERT INTO {0}_prices VALUES (1.0, 5), (2, 7)")

@@ -130,6 +130,7 @@ def test_expired_rows_stay_a_warning_until_they_are_discarded(dev, clicks):
 )
 def test_a_sink_with_state_can_only_discard(clicks, query, reason):
     clicks.send("not json")
+    clicks.query("ALTER SOURCE {0} SKIP BAD RECORDS")
     clicks.sink(query)
     clicks.output()
 

@@ -48,6 +48,7 @@ def test_json_gives_columns_that_hold_later_values(dev):
         in response
     )
 
+    dev.query("ALTER SOURCE clicks SKIP BAD RECORDS")
     send(dev, "clicks", {"ms": 10.5, "seen": "2026-02-01"})
     check_query_and_view(dev, "total", "SELECT sum(ms) FROM clicks", [(30.5,)])
 
@@ -377,6 +378,21 @@ def test_a_column_that_no_query_reads_costs_no_row(dev):
     assert dev.query("SELECT name FROM topics.names ORDER BY rowoffset") == [("ada",), ("eve",)]
 
 
+def test_a_bad_row_of_a_key_is_no_tombstone_and_heals_when_it_is_corrected(dev):
+    send(dev, "heights", {"cm": 170}, key="1")
+    dev.query("CREATE SOURCE heights (id int PRIMARY KEY, cm int) FROM KAFKA")
+    dev.query("CREATE SINK tall FROM (TABLE heights) INTO KAFKA (topic = 'tall')")
+    dev.query("FLUSH tall")
+
+    send(dev, "heights", {"cm": 170.5}, key="1")
+    with pytest.raises(psycopg.DataError, match="offset 1 of heights"):
+        dev.query("FLUSH tall")
+
+    send(dev, "heights", {"cm": 171}, key="1")
+    dev.query("FLUSH tall")
+    assert dev.query("SELECT cm FROM topics.tall ORDER BY rowoffset") == [(170,), (171,)]
+
+
 def test_a_generated_time_closes_windows(dev):
     dev.command("topic", "create", "ticks", "--partitions", 1)
     send(dev, "ticks", *({"meta": {"at": it}} for it in [1, 2, "never", 61]), key="k")
@@ -389,6 +405,7 @@ def test_a_generated_time_closes_windows(dev):
     assert rows == [(3,)]
     assert 'offset 2 of ticks-0: column "seen"' in warning
 
+    dev.query("ALTER SOURCE ticks SKIP BAD RECORDS")
     dev.query("""CREATE MATERIALIZED VIEW minutes AS SELECT sender, count(*)
         FROM TUMBLE(ticks, seen, INTERVAL '1 minute') GROUP BY sender, window_start
         EMIT ON WINDOW CLOSE""")

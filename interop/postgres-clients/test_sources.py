@@ -83,7 +83,7 @@ def test_records_are_read_as_postgres_reads_them(dev: Dev, postgres: Server) -> 
     postgres.query(f"CREATE TABLE events ({COLUMNS})")
     fill(postgres, "events")
     dev.command("topic", "create", "events", "--partitions", 3)
-    dev.query(f"CREATE SOURCE events ({COLUMNS}) FROM KAFKA")
+    dev.query(f"CREATE SOURCE events ({COLUMNS}) FROM KAFKA (on_error = 'skip')")
 
     with follow(dev, "events") as subscriber:
         dev.produce("events", [*BAD_RECORDS, *RECORDS], "-p", "1")
@@ -118,6 +118,12 @@ def test_the_last_record_of_a_key_counts(dev: Dev, dice: random.Random) -> None:
             latest.update(changes)
             lines = [f"{key}|{'' if n is None else json.dumps({'N': n})}" for key, n in changes]
             dev.produce("levels", lines, "-K", "|", "-Z", "-p", str(turn % 3))
+
+            if "bad" in latest.values():
+                with pytest.raises(psycopg.DataError, match="do not fit their source"):
+                    dev.query("FLUSH stock_view; TABLE stock_view")
+                dev.query("ALTER SOURCE stock SKIP BAD RECORDS")
+                latest = {key: n for key, n in latest.items() if n != "bad"}
 
             if turn % 2:
                 subscriber.resume(dev)

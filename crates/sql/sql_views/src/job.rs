@@ -1,6 +1,7 @@
 //! What the server gives to the workers of a view.
 use super::{
     rejections::RejectionJob,
+    report::BadRecords,
     sink::{Resumption, SinkJob},
 };
 use client::{TopicPartition, admin::IsolationLevel};
@@ -61,6 +62,8 @@ pub struct ViewJob {
     pub is_upgrade_confirmed: Arc<AtomicBool>,
     /// Set for a sink of upserts.
     pub skip_choice: Option<SkipChoice>,
+    /// Asks the present declarations of its sources.
+    pub is_skipped_by_source: SkipCheck,
     /// When a person last accepted its unconfirmed lookups, in milliseconds since 1970, or 0.
     pub lookups_accepted_ms: i64,
     /// The records whose errors are only a warning, each as `TOPIC-PARTITION@OFFSET`.
@@ -92,6 +95,9 @@ pub struct ViewJob {
 /// Tells whether the present statement of a sink accepts results without its failing rows. A sink
 /// is not changed in place, and a rebuild for that choice could need records that have expired.
 pub type SkipChoice = Box<dyn Fn() -> bool + Send + Sync>;
+
+/// Tells whether a person has chosen to go on without bad records, for all readers of their source.
+pub type SkipCheck = Box<dyn Fn(&BadRecords) -> bool + Send + Sync>;
 
 /// Writes the keys and the values of a view's topic.
 pub trait TopicEncoder: Send + Sync {
@@ -343,11 +349,13 @@ impl From<Vec<Value>> for EncodedRow {
     }
 }
 
-/// What an unreadable record means for an ad-hoc query, and so for the readers of a view.
+/// What an unreadable record means for the readers of a view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// They get a warning.
     Skipped,
+    /// They fail until the row is corrected, or the record is skipped at its declared source.
+    Bad,
     /// They fail.
     Rejected,
 }

@@ -96,8 +96,8 @@ pub use event_time::{EventTimeJob, LateRecord, ListEnds, Stall, TimedSource};
 pub use growth::Growth;
 pub use job::{
     Decoded, Destination, EncodedRow, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd,
-    MakeDecoder, RowDecoder, SharedTicks, SkipChoice, SourceFormat, SourceRow, TableHorizon,
-    TableSource, TopicEncoder, ViewJob,
+    MakeDecoder, RowDecoder, SharedTicks, SkipCheck, SkipChoice, SourceFormat, SourceRow,
+    TableHorizon, TableSource, TopicEncoder, ViewJob,
 };
 pub use journal_feed::JournalFeed;
 pub use limits::{OutputLimits, TopicLimits};
@@ -106,11 +106,12 @@ pub use marker::CoveringMarker;
 pub use moments::table_ends;
 pub use read_times::ReadTimes;
 pub use rejections::{ProvideTopic, RejectedEntry, RejectedRecord, RejectionJob};
-pub use report::Report;
+pub use report::{BadRecords, Report};
 pub use retry::{Retried, Retrier};
 pub use settling::{SettledTime, SourceWriters};
-pub use sink::{InheritedParts, 
-    PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob, ValueSource, WriteError,
+pub use sink::{
+    InheritedParts, PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob, ValueSource,
+    WriteError,
 };
 
 use std::{collections::BTreeSet, sync::Arc};

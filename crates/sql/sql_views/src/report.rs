@@ -1,6 +1,20 @@
 //! Pure: what a worker commits with its offsets, so that every server can see how far it is.
 use serde::{Deserialize, Serialize};
 
+/// Records of one partition that their source cannot read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BadRecords {
+    /// The index of the source.
+    pub source: usize,
+    /// The partition of its topic.
+    pub partition: i32,
+    /// The offset of the last of them.
+    pub last_offset: i64,
+    /// Their number.
+    pub count: i64,
+}
+
 /// The progress of one worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -38,6 +52,9 @@ pub struct Report {
     pub is_withholding: bool,
     /// The records that it could not read, or only in part.
     pub skipped_records: i64,
+    /// Some of those that fail the view, until a person skips them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bad_records: Option<BadRecords>,
     /// For each source, the records with a value that it has read, if that is a stream.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stream_records: Vec<i64>,

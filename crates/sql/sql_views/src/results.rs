@@ -62,6 +62,18 @@ pub fn unreadable_source(key: &[u8]) -> Option<usize> {
     name.split('/').next()?.parse().ok()
 }
 
+/// Ends the key of the failure for the bad records of a declared source.
+const BAD_RECORDS: &str = "/bad";
+
+pub(crate) fn bad_records_key(source: usize, worker: u32) -> Vec<u8> {
+    FailureOrigin::RejectedRecords.key(format!("{source}/{worker}{BAD_RECORDS}").as_bytes())
+}
+
+/// Whether a failure counts records that a person can skip at their source.
+pub fn counts_bad_records(key: &[u8]) -> bool {
+    unreadable_source(key).is_some() && key.ends_with(BAD_RECORDS.as_bytes())
+}
+
 /// Returns the key of a row. The first columns of the view's key give a prefix of it.
 pub fn row_key(key: &[Value]) -> Vec<u8> {
     let mut bytes = vec![ROW];

@@ -1,4 +1,5 @@
 //! Reads a worker's partitions of the sources, and decides where an epoch may end in them.
+mod bad_records;
 mod branch;
 mod screening;
 
@@ -17,6 +18,7 @@ use super::{
     origin::Place,
     read_times::{ReadTimes, TimeTracker},
     rejections::{FailedStep, Rejection},
+    report::BadRecords,
     results::{
         FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change, withheld_public_key,
     },
@@ -61,6 +63,9 @@ pub(crate) struct SourceState {
     /// For the log of a trunk: the number of its rows with such a value, by the topic of their table.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     unreadable_counts: BTreeMap<String, i64>,
+    /// For a declared source: the records that fail the view, by their keys or their partitions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    bad: BTreeMap<String, BadRecords>,
     skipped: i64,
     rejected: i64,
     /// For a stream: how many errors have named their record.
@@ -158,8 +163,11 @@ impl Sources {
         counts
     }
 
+    /// Also counts those that fail the view.
     pub(crate) fn skipped_records(&self) -> i64 {
-        self.states.iter().map(|state| state.skipped).sum()
+        let bad = self.states.iter().flat_map(|state| state.bad.values());
+        let skipped = self.states.iter().map(|state| state.skipped);
+        skipped.chain(bad.map(|it| it.count)).sum()
     }
 
     /// Whether an epoch that ends here must not be published.
@@ -496,10 +504,11 @@ impl Sources {
         decoded: Decoded,
         exchange: &mut Exchange,
     ) -> Result<Option<Vec<Value>>> {
+        self.note_correction(place.source, &decoded, exchange);
         if let Some(fault) = decoded.fault
             && !self.is_replaying
         {
-            self.report(fault, place, exchange);
+            self.note_fault(fault, &decoded, place, exchange);
             let decoders = self.decoders[place.source].as_mut();
             if let Some(reason) =
                 decoders.and_then(|it| rejection_reason(it.first(), &decoded, place))
@@ -661,27 +670,27 @@ impl Sources {
     }
 
     /// Tells the readers of the view. They may have no right to the source, so it quotes nothing.
-    fn report(&mut self, fault: Fault, place: Place<'_>, exchange: &mut Exchange) {
-        let state = &mut self.states[place.source];
-        let is_warning = fault == Fault::Skipped || self.job.skips_errors;
+    fn report(&mut self, fault: Fault, records: BadRecords, exchange: &mut Exchange) {
+        let state = &mut self.states[records.source];
+        let is_warning = fault != Fault::Rejected || self.job.skips_errors;
         let (origin, count) = if is_warning {
             (FailureOrigin::SkippedRecords, &mut state.skipped)
         } else {
             (FailureOrigin::RejectedRecords, &mut state.rejected)
         };
-        *count += 1;
+        *count += records.count;
 
         let failure = Failure {
             code: SqlState::DATA_EXCEPTION.0.to_owned(),
             message: format!(
                 "records do not fit their columns, last at offset {} of {}-{}; a query of that \
                  source says why",
-                place.record.offset, self.job.sources[place.source].topic, place.partition
+                records.last_offset, self.job.sources[records.source].topic, records.partition
             ),
             count: *count,
             is_warning,
         };
-        let key = origin.key(format!("{}/{}", place.source, self.worker).as_bytes());
+        let key = origin.key(format!("{}/{}", records.source, self.worker).as_bytes());
         exchange.add_result(&failure_change(&key, Some(&failure)));
     }
 }

@@ -58,7 +58,7 @@ const TICK_INTERVAL_MS: i64 = 10;
 const LIST_RETRY_MS: i64 = 1000;
 /// How often it looks whether the source of a database has responded.
 const DATABASE_INTERVAL_MS: i64 = 10;
-/// How often a sink that withholds its changes looks whether it may skip the failing rows.
+/// How often a worker with failing rows looks whether a person has chosen to skip them.
 const SKIP_CHOICE_INTERVAL_MS: i64 = 500;
 
 /// What a piece of work has come to.
@@ -255,6 +255,7 @@ impl Epochs {
         report.failing_rows = control.publisher.failing_rows;
         report.is_withholding = control.publisher.is_withholding;
         report.skipped_records = self.sources.skipped_records();
+        report.bad_records = self.sources.first_bad_records();
         report.stream_records = self.sources.stream_records();
         report.read_times = self.sources.read_times.report();
         for stage in &mut self.stages {
@@ -522,8 +523,10 @@ impl Epochs {
         let awaits_choice = control.publisher.is_withholding
             && self.job.skip_choice.is_some()
             && !control.is_completing;
+        let awaits_skip = self.sources.first_bad_records().is_some() && !control.is_completing;
 
         if control.barrier.epoch == 0
+            || (awaits_skip && self.sources.owes_skip())
             || (awaits_choice && self.job.has_chosen_skipping())
             || context.inbox.waiting() > 0
             || (!control.is_completing && !control.deletions.is_empty())
@@ -547,7 +550,7 @@ impl Epochs {
             _ => Some(now),
         };
         let for_gate = awaits_gate.then_some(now + GATE_INTERVAL_MS);
-        let for_choice = awaits_choice.then_some(now + SKIP_CHOICE_INTERVAL_MS);
+        let for_choice = (awaits_choice || awaits_skip).then_some(now + SKIP_CHOICE_INTERVAL_MS);
         let trunk = control
             .publisher
             .trunk
@@ -614,6 +617,8 @@ impl Epochs {
                 return Ok(Turn::Waits(None));
             }
         }
+
+        self.sources.skip_bad_records(&mut self.exchange);
 
         // A commit must not send rows while the worker waits at a barrier, or is idle.
         self.send_sums(context)?;

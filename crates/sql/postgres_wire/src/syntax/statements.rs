@@ -65,7 +65,7 @@ and chosen_table is:
 ";
 
     ALTER_SOURCE in "alter-source": ["ALTER SOURCE"],
-    "Changes a source's tables, address, login, name or owner.", "
+    "Changes a source's tables, address, login, name or owner, or skips its bad records.", "
 ALTER SOURCE [ IF EXISTS ] name action
 
 where action, for a source that follows a database, is one of:
@@ -78,6 +78,7 @@ where action, for a source that follows a database, is one of:
   OWNER TO role
 
 and for any other source:
+  SKIP BAD RECORDS
   RENAME TO new_name | SET SCHEMA schema | OWNER TO role
 
 and choice and chosen_table are as in CREATE SOURCE

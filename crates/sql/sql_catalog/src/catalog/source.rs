@@ -13,6 +13,17 @@ pub use row_formats::source::{
 pub struct DeclaredSource {
     pub rows: TopicSource,
     pub writer: SourceWriter,
+    /// Whether its readers go on without any bad record. This and the next field are not among the
+    /// rules of its rows, of which each view has a copy, so they change without a rebuild.
+    #[serde(
+        default,
+        rename = "skipsErrors",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub skips_errors: bool,
+    /// What its topic had at the last `SKIP BAD RECORDS`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<Box<Extent>>,
 }
 
 /// Who writes the topic of a source.
@@ -97,6 +108,13 @@ impl DeclaredSource {
             SourceWriter::Kafka => None,
             SourceWriter::Webhook(webhook) => Some(webhook),
         }
+    }
+
+    /// Whether its readers go on without the record at this place, if that is bad.
+    pub fn skips(&self, topic_id: &str, partition: i32, offset: i64) -> bool {
+        let skipped = self.skipped.as_ref().filter(|it| it.topic_id == topic_id);
+        let end = skipped.and_then(|it| it.ends.get(partition as usize));
+        self.skips_errors || end.is_some_and(|end| offset < *end)
     }
 }
 

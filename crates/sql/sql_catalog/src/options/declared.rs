@@ -145,6 +145,8 @@ options! {
     /// is `warn`.
     NEW_FIELDS: Choice<bool> = Choice::of(&[("warn", true), ("ignore", false)]),
         "new_fields", default "ignore";
+    /// Whether a bad record fails the materialized views and the sinks of upserts that read it.
+    SOURCE_ON_ERROR: Choice<bool> = SKIPS_ERRORS, "on_error", default "fail";
     // The default is that of the watermarks of Streams.
     /// How long a partition without records holds the watermark back.
     IDLE_TIMEOUT: Limit<Interval> = Limit(Interval), "idle_timeout", default "3 seconds";

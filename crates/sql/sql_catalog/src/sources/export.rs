@@ -42,6 +42,7 @@ impl DeclaredSource {
         }
 
         options.extend(further_options(rows).into_iter().map(plain));
+        options.extend(unless_default(&declared::SOURCE_ON_ERROR, self.skips_errors).map(plain));
         options
     }
 }

@@ -82,7 +82,12 @@ pub fn declare(
             max_body_bytes: options.get_or_default(&declared::MAX_BODY_BYTES)?,
         }),
     };
-    Ok(DeclaredSource { rows, writer })
+    Ok(DeclaredSource {
+        rows,
+        writer,
+        skips_errors: options.get_or_default(&declared::SOURCE_ON_ERROR)?,
+        skipped: None,
+    })
 }
 
 /// Returns the names in the option `key`, as they are written.

@@ -292,6 +292,8 @@ impl Parser<'_> {
             Alteration::Options(self.option_list()?)
         } else if kind == Kind::MaterializedView && self.eat("skip record") {
             Alteration::SkipRecord(self.option_value()?)
+        } else if kind == Kind::Source && self.eat("skip bad records") {
+            Alteration::SkipBadRecords
         } else if kind == Kind::Source
             && let Some(change) = self.choice_change()?
         {
@@ -303,7 +305,8 @@ impl Parser<'_> {
         } else {
             fail!(FEATURE_NOT_SUPPORTED @ self.at(), "ALTER has only RENAME TO, SET SCHEMA and OWNER TO, \
                 and for a materialized view SET (...) and SKIP RECORD, and for a source of a \
-                database SET (...), ADD TABLE, DROP TABLE, FOR TABLES and FOR ALL TABLES")
+                topic SKIP BAD RECORDS, and for one of a database SET (...), ADD TABLE, DROP TABLE, \
+                FOR TABLES and FOR ALL TABLES")
         };
         Ok(Some(Change::Alter {
             kind,

@@ -270,6 +270,8 @@ pub enum Alteration {
     Options(Vec<(String, String)>),
     /// `SKIP RECORD 'topic-partition@offset'` of a materialized view.
     SkipRecord(String),
+    /// `SKIP BAD RECORDS` of a source that reads a topic.
+    SkipBadRecords,
     /// Other tables, columns or rows for a source that follows a database.
     Choice(ChoiceChange),
     /// `SET (...)` of such a source, with another address or login.

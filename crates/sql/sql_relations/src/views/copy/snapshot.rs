@@ -7,7 +7,7 @@ use sql_catalog::catalog::{
     errors::system_error,
 };
 use sql_runtime::cluster::brokers::NOT_READY;
-use sql_views::results::{FAILURE, Failure, failed_record, unreadable_source};
+use sql_views::results::{FAILURE, Failure, counts_bad_records, failed_record, unreadable_source};
 use std::collections::BTreeMap;
 use streams::backend::{Order, Snapshot};
 use table::{copy::RowSnapshot, results::UNCONFIRMED_LOOKUPS};
@@ -98,6 +98,12 @@ pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error
     let hint = match failed_record(key) {
         _ if view.is_frozen() => {
             "Correct the rows, or create the table WITH (on_error = 'skip').".to_owned()
+        }
+        _ if counts_bad_records(key) => {
+            "A query of the source says why. Correct the rows, or replace the source with one whose \
+             columns hold them. To go on without them in all its readers, run ALTER SOURCE ... SKIP \
+             BAD RECORDS."
+                .to_owned()
         }
         _ if view.output().is_some() => {
             "Its topic keeps the last whole result. Correct the rows or the query. To go on without \

@@ -54,6 +54,8 @@ pub(crate) fn source_over(topic: &str, plan: &ViewPlan) -> DeclaredSource {
             reader_schema: None,
         },
         writer: SourceWriter::Kafka,
+        skips_errors: false,
+        skipped: None,
     }
 }
 

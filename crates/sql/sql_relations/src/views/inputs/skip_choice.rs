@@ -1,10 +1,13 @@
-//! Tells a running sink of upserts whether its statement accepts results without its failing rows.
+//! Tells running workers whether a person has accepted results without some rows.
 use crate::views::context::ViewContext;
 use sql_catalog::{
-    catalog::definition::{Definition, DefinitionKind},
+    catalog::{
+        definition::{Definition, DefinitionKind, Extent},
+        relation::Relation,
+    },
     engine::Engine,
 };
-use sql_views::SkipChoice;
+use sql_views::{BadRecords, SkipCheck, SkipChoice};
 use std::sync::Arc;
 
 /// Returns `None` unless it is a sink of upserts.
@@ -24,4 +27,47 @@ pub(crate) fn sink_skips(engine: &Engine, id: &str) -> bool {
     relations
         .filter(|it| it.is_kafka_sink() && it.has_chosen_skipping())
         .any(|sink| sink.definitions().any(|it| it.id == id))
+}
+
+pub(crate) fn skip_check(context: &ViewContext, view: &Definition) -> SkipCheck {
+    let engine = Arc::clone(&context.engine);
+    let id = view.id.clone();
+    let extents = view.extents.clone();
+    Box::new(move |records: &BadRecords| source_skips(&engine.current(), &id, &extents, records))
+}
+
+/// Whether a source skips some of its bad records. `id` and `extents` are those of the definition
+/// that has met them.
+pub(crate) fn source_skips(
+    engine: &Engine,
+    id: &str,
+    extents: &[Extent],
+    records: &BadRecords,
+) -> bool {
+    let objects = engine.objects();
+    let extent = &extents[records.source];
+    let mut sources = Vec::from_iter(objects.sources());
+    sources.retain(|(_, it)| it.rows.topic == extent.topic);
+
+    // Several sources can declare one topic. A table of CREATE TABLE AS does not know which it reads.
+    if sources.len() > 1 {
+        let has_id = |view: &Definition| view.id == id || view.trunk().is_some_and(|it| it.id == id);
+        let mut readers = Vec::<&Relation>::new();
+        for relation in objects.relations.values() {
+            if relation.definitions().any(has_id) {
+                readers.push(relation);
+            }
+        }
+
+        let inputs = objects.with_inputs(readers);
+        if sources.iter().any(|(it, _)| inputs.contains_key(&it.id)) {
+            sources.retain(|(it, _)| inputs.contains_key(&it.id));
+        }
+    }
+
+    // The topic of a view with `retention` has no source at which a person could skip a record.
+    sources.is_empty()
+        || sources
+            .iter()
+            .any(|(_, it)| it.skips(&extent.topic_id, records.partition, records.last_offset))
 }

@@ -18,7 +18,14 @@ pub(crate) struct TopicDecoder {
 impl RowDecoder for TopicDecoder {
     fn decode(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, BoxError> {
         let change = self.decoder.decode(partition, record)?;
-        let fault = change.row.is_err().then_some(Fault::Skipped);
+        let fault = match &change.row {
+            Ok(_) => None,
+            // No total of a stream lacks a row because of a tombstone.
+            Err(_) if record.value.is_none() && !self.decoder.source().is_keyed() => {
+                Some(Fault::Skipped)
+            }
+            Err(_) => Some(Fault::Bad),
+        };
         let values = change.row.unwrap_or_default();
 
         let row = match change.key.zip(record.key.as_ref()) {

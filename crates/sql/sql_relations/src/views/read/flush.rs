@@ -6,7 +6,7 @@ use crate::views::{
         input_topics,
         source_writers::{EarliestPair, WriterDirectory},
     },
-    inputs::skip_choice::sink_skips,
+    inputs::skip_choice::{sink_skips, source_skips},
     progress::Progress,
     run::service::{Goal, MaterializedViews},
 };
@@ -166,7 +166,8 @@ impl MaterializedViews {
                 .any(|it| it.due_ms.is_some_and(|due| due <= now));
             let has_read_all =
                 lag(&progress.offsets, &wanted) == 0 && progress.knows_acceptance(view);
-            if view.is_frozen() || (has_read_all && !has_due_rows) {
+            let is_current = has_read_all && !has_due_rows && !self.owes_skip(view, &progress);
+            if view.is_frozen() || is_current {
                 let reached = match goal {
                     Goal::Built => progress.max(|report| report.completed),
                     Goal::Published => progress.published(),
@@ -190,6 +191,13 @@ impl MaterializedViews {
             }
             pause(began).await;
         }
+    }
+
+    /// Whether a worker has yet to notice that its bad records were skipped at their source.
+    fn owes_skip(&self, view: &Definition, progress: &Progress) -> bool {
+        let engine = self.context.engine.current();
+        let mut bad = progress.reports.iter().filter_map(|it| it.bad_records);
+        bad.any(|it| source_skips(&engine, &view.id, &view.extents, &it))
     }
 
     /// A record can pass each repartition topic of a query, so each needs a round of its own.

@@ -65,6 +65,7 @@ impl Editor<'_> {
             }
             Alteration::Options(options) => view = self.with_options(view, options)?,
             Alteration::SkipRecord(record) => view = self.with_skipped_record(view, record)?,
+            Alteration::SkipBadRecords => self.skip_bad_records(&mut view)?,
             Alteration::Columns(actions) => self.alter_columns(&mut view, actions)?,
             Alteration::Schema(schema) => {
                 self.refuse_for_stored(&view.full_name(), "SET SCHEMA")?;

@@ -22,7 +22,7 @@ use sql_catalog::{
     sources::options::{declare, matching_name, plain_option},
 };
 use sql_relations::relations::sources::secrets;
-use sql_runtime::rights::read_only::check_topic;
+use sql_runtime::{cluster::brokers::extent, rights::read_only::check_topic};
 use web::Operation;
 
 impl Editor<'_> {
@@ -66,6 +66,7 @@ impl Editor<'_> {
         let schema = self.schema_for(name);
         self.claim(&schema, &name.name)?;
 
+        let skipped = replaced.and_then(|it| it.skipped.clone());
         let replaced = replaced.map(|it| &it.rows);
         let usual_topic = topic_names(&self.objects, &schema, &name.name)
             .next()
@@ -88,6 +89,7 @@ impl Editor<'_> {
             source = completed;
         }
 
+        source.skipped = skipped;
         self.fix_start(&mut source.rows, replaced)?;
         source.rows.reader_schema = self.choose_reader_schema(create, &source.rows, replaced)?;
         self.warn_of_unread_key(create, &source.rows)?;
@@ -101,6 +103,19 @@ impl Editor<'_> {
         );
         self.objects.put(self.for_team(view));
         Ok(expanded.map(|it| it.summary).unwrap_or_default())
+    }
+
+    /// Lets all readers of a source go on without the bad records that its topic has so far.
+    pub(super) fn skip_bad_records(&self, relation: &mut Relation) -> Result<()> {
+        let RelationKind::Source(source) = &mut relation.kind else {
+            return Err(unsupported("only a source of a topic has bad records"));
+        };
+
+        let client = self.scope.client;
+        let lookup = Box::pin(extent(client.cluster()?, &source.rows.topic));
+        let present = client.control.wait(lookup)??;
+        source.skipped = Some(Box::new(present));
+        Ok(())
     }
 
     /// Refuses to read a compacted topic as a stream unasked, which would count replaced and deleted

@@ -1,0 +1,129 @@
+//! Keeps count of the records that a declared source cannot read, and that nobody has skipped.
+//!
+//! They are an error of the view, which thus withholds its result. The error ends without a rebuild:
+//! when a later record of the same key corrects the row, or when a person skips them at the source.
+use super::Sources;
+use crate::{
+    exchange::Exchange,
+    job::{Decoded, Fault, SourceRow},
+    origin::Place,
+    report::BadRecords,
+    results::{Failure, bad_records_key, failure_change},
+};
+use query::SqlState;
+
+/// Each checkpoint has these keys. Further records are only counted, so no correction ends them.
+const MAX_BAD_KEYS: usize = 1000;
+
+impl Sources {
+    /// Returns some of those that fail the view.
+    pub(crate) fn first_bad_records(&self) -> Option<BadRecords> {
+        let mut all = self.states.iter().flat_map(|state| state.bad.values());
+        all.next().copied()
+    }
+
+    /// Whether a person has skipped records that still fail the view. It asks for only one of them,
+    /// because the view fails in any case while that one is left.
+    pub(crate) fn owes_skip(&self) -> bool {
+        self.first_bad_records()
+            .is_some_and(|it| self.is_skipped(&it))
+    }
+
+    /// Turns the errors of the records that a person has skipped into a warning.
+    pub(crate) fn skip_bad_records(&mut self, exchange: &mut Exchange) {
+        if !self.owes_skip() {
+            return;
+        }
+
+        for source in 0..self.states.len() {
+            let bad = std::mem::take(&mut self.states[source].bad);
+            if bad.is_empty() {
+                continue;
+            }
+
+            for (id, records) in bad {
+                if self.is_skipped(&records) {
+                    self.report(Fault::Skipped, records, exchange);
+                } else {
+                    self.states[source].bad.insert(id, records);
+                }
+            }
+            self.report_bad_records(source, exchange);
+        }
+    }
+
+    /// Ends the error of a key whose bad record is replaced by this one.
+    pub(super) fn note_correction(
+        &mut self,
+        source: usize,
+        decoded: &Decoded,
+        exchange: &mut Exchange,
+    ) {
+        let bad = &mut self.states[source].bad;
+        if !bad.is_empty()
+            && let Some(id) = key_of(decoded)
+            && bad.remove(&id).is_some()
+        {
+            self.report_bad_records(source, exchange);
+        }
+    }
+
+    /// Tells the view's readers of a record with a fault, by an error or by a warning.
+    pub(super) fn note_fault(
+        &mut self,
+        fault: Fault,
+        decoded: &Decoded,
+        place: Place<'_>,
+        exchange: &mut Exchange,
+    ) {
+        let mut records = BadRecords {
+            source: place.source,
+            partition: place.partition,
+            last_offset: place.record.offset,
+            count: 1,
+        };
+        if fault != Fault::Bad || !self.job.withholds_results() || self.is_skipped(&records) {
+            self.report(fault, records, exchange);
+            return;
+        }
+
+        // The text of a key is JSON, so it differs from the id of each partition.
+        let bad = &mut self.states[place.source].bad;
+        let key = key_of(decoded).filter(|_| bad.len() < MAX_BAD_KEYS);
+        let id = key.unwrap_or_else(|| format!("partition {}", place.partition));
+        records.count += bad.get(&id).map_or(0, |earlier| earlier.count);
+        bad.insert(id, records);
+        self.report_bad_records(place.source, exchange);
+    }
+
+    fn is_skipped(&self, records: &BadRecords) -> bool {
+        let job = &self.job;
+        job.skips_errors || job.has_chosen_skipping() || (job.is_skipped_by_source)(records)
+    }
+
+    /// Sets or deletes the error of a source. Like a warning, it quotes nothing.
+    fn report_bad_records(&self, source: usize, exchange: &mut Exchange) {
+        let bad = &self.states[source].bad;
+        let topic = &self.job.sources[source].topic;
+        let failure = bad.values().next().map(|example| Failure {
+            code: SqlState::DATA_EXCEPTION.0.to_owned(),
+            message: format!(
+                "records do not fit their source, such as offset {} of {topic}-{}",
+                example.last_offset, example.partition
+            ),
+            count: bad.values().map(|it| it.count).sum(),
+            is_warning: false,
+        });
+
+        let key = bad_records_key(source, self.worker);
+        exchange.add_result(&failure_change(&key, failure.as_ref()));
+    }
+}
+
+/// Returns the text of the primary key whose row a record replaces.
+fn key_of(decoded: &Decoded) -> Option<String> {
+    match decoded.row.as_ref()? {
+        SourceRow::Upsert { key, .. } => Some(String::from_utf8_lossy(key).into_owned()),
+        SourceRow::Append(_) => None,
+    }
+}
