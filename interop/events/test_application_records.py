@@ -235,10 +235,10 @@ def test_whole_records_pass_views_unions_and_duplicates(topics):
 
 def test_fields_that_the_query_does_not_read_cannot_fail(topics):
     topics.create("loose", 1)
-    topics.send("loose", (None, b'{"id": 1, "n": "many", "at": "never"}'), (None, b'{"id": "one"}'))
     topics.run(
         "CREATE SOURCE loose (id int, n int NOT NULL, at timestamptz, WATERMARK FOR at AS at) FROM KAFKA"
     )
+    topics.send("loose", (None, b'{"id": 1, "n": "many", "at": "never"}'), (None, b'{"id": "one"}'))
     topics.sink("lenient", "SELECT * FROM loose WHERE id > 0", ORIGINAL)
 
     assert [it.value() for it in topics.output("lenient")] == [

@@ -317,7 +317,8 @@ def test_a_view_looks_up_by_javas_integers(movies):
     assert movies.query("SELECT title, stars FROM rated") == [("Dune", 4)]
 
     as_json = "CREATE SOURCE as_json (id int PRIMARY KEY) FROM KAFKA (topic = 'movies')"
-    assert "key_format = 'kafka'" in with_warnings(movies, as_json)[1]
+    with pytest.raises(psycopg.DataError, match="key_format = 'kafka'"):
+        movies.query(as_json)
 
 
 def test_a_schema_without_fields_gives_no_source(dev, registry):

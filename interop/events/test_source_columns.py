@@ -266,24 +266,27 @@ def test_a_compacted_topic_needs_a_key_or_an_envelope(dev):
     dev.query(exported)
 
 
-def test_a_key_that_contradicts_its_value_warns_and_never_advises_compaction(dev):
+def test_a_key_that_contradicts_its_value_is_bad_and_never_advises_compaction(dev):
+    create = "CREATE SOURCE orders (id int PRIMARY KEY) FROM KAFKA"
     send(dev, "orders", {"id": 1}, {"id": 2}, key="7")
-    for statement in [
-        "CREATE SOURCE orders (id int PRIMARY KEY) FROM KAFKA",
-        "TABLE orders",
-        # This one finds the rows in the server's copy.
-        "TABLE orders",
-        "CREATE MATERIALIZED VIEW kept AS TABLE orders",
-        "TABLE kept",
-    ]:
+    with pytest.raises(psycopg.DataError, match='another "id" than its key'):
+        dev.query(create)
+
+    send(dev, "orders", {"id": 8}, key="8")
+    # The second query finds the rows in the server's copy.
+    for statement in [create, "TABLE orders", "TABLE orders"]:
         _, warning = with_warnings(dev, statement)
         assert 'another "id" in their value' in warning, statement
         assert "compact" not in warning
 
     with closing(Subscriber(dev, "orders")) as subscriber:
-        subscriber.reach([(7,)])
+        subscriber.reach([(8,)])
         assert 'another "id"' in str(subscriber.warnings)
         assert "compact" not in str(subscriber.warnings)
+
+    dev.query("CREATE MATERIALIZED VIEW kept AS SELECT count(*) FROM orders")
+    with pytest.raises(psycopg.DataError, match="do not fit their source"):
+        dev.query("TABLE kept")
 
 
 def test_the_parts_of_a_record_are_those_of_the_schema_topics(dev):

@@ -66,9 +66,9 @@ impl Findings {
         let mut warnings = Vec::new();
         if let Some(column) = &self.key_conflict {
             warnings.push(format!(
-                "records of {topic} have another \"{column}\" in their value than in their key; the \
-                 key wins, so different rows replace each other. Declare the source without this \
-                 PRIMARY KEY, and remove duplicates with DISTINCT ON"
+                "records of {topic} have another \"{column}\" in their value than in their key, so \
+                 they are bad. If that is not their key, declare the source without this PRIMARY \
+                 KEY, and remove duplicates with DISTINCT ON"
             ));
         }
 

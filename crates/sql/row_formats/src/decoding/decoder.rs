@@ -440,7 +440,7 @@ impl SourceDecoder {
     ) -> Result<()> {
         for target in &self.layout.fields {
             let value = match target.in_key(key) {
-                Some(in_key) => self.key_cell(target.column, in_key, fields),
+                Some(in_key) => self.key_cell(target.column, in_key, fields)?,
                 None => fields.cell(target.column, &self.cells)?,
             };
             target.put(value, row);
@@ -485,19 +485,26 @@ impl SourceDecoder {
         Ok(())
     }
 
-    /// Returns a column of the key. If the record's value disagrees, its key wins.
-    fn key_cell(&self, index: usize, in_key: &Value, fields: &impl RecordFields) -> Value {
+    /// Returns a column of the key. Fails if the record's value disagrees, because different rows
+    /// would then replace each other.
+    fn key_cell(&self, index: usize, in_key: &Value, fields: &impl RecordFields) -> Result<Value> {
         let column = &self.cells.columns[index];
         if self.source.is_keyed() && fields.has_value(index) {
             let written = fields.cell(index, &self.cells);
             match written.ok().filter(|it| it == in_key) {
                 // Equal keys have equal bytes, so only the value may tell 1.50 from 1.5.
-                Some(written) if column.kind == Type::Numeric => return written,
+                Some(written) if column.kind == Type::Numeric => return Ok(written),
                 Some(_) => {}
-                None => self.cells.findings.note_key_conflict(&column.name),
+                None => {
+                    self.cells.findings.note_key_conflict(&column.name);
+                    return Err(misfit(format!(
+                        "its value has another \"{}\" than its key",
+                        column.name
+                    )));
+                }
             }
         }
-        in_key.clone()
+        Ok(in_key.clone())
     }
 }
 

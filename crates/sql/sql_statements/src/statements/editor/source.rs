@@ -189,7 +189,21 @@ impl Editor<'_> {
             // Its creator may have no right to read the topic.
             execution.warn_of_source(&source.rows, &Findings::default())?;
         } else if !is_applied {
-            self.warnings.extend(execution.check_sample(&source.rows)?);
+            let warnings = execution.check_sample(&source.rows)?;
+
+            // What a file or a replacement declares must not depend on the latest records.
+            let must_fit = replaced.is_none()
+                && !self.scope.client.access.applies_file
+                && !source.skips_errors;
+            if let Some(reason) = warnings.first().filter(|_| must_fit)
+                && execution.rejects_sample(&source.rows)?
+            {
+                return Err(Error::new(SqlState::DATA_EXCEPTION, reason.clone()).with_hint(
+                    "Correct the columns, the PRIMARY KEY or the formats. If only later records \
+                     will fit, add start = 'latest' or on_error = 'skip'.",
+                ));
+            }
+            self.warnings.extend(warnings);
         }
         Ok(())
     }
