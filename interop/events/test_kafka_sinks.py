@@ -3,6 +3,7 @@
 import base64
 import json
 from collections import Counter
+from contextlib import suppress
 from datetime import UTC, datetime
 from decimal import Decimal
 
@@ -390,6 +391,26 @@ def test_an_unreadable_record_withholds_all_totals_until_its_source_skips_it(cli
         clicks.query("ALTER SOURCE {0} SKIP BAD RECORDS")
         flush()
     assert published() == [[10, 15, 20], [10, 15, 20]]
+
+
+def test_no_window_closes_without_an_unreadable_record(clicks):
+    def has_gone_on():
+        with suppress(psycopg.Error):
+            return clicks.output()
+
+    clicks.sink(
+        "SELECT window_start, sum(ms) FROM TUMBLE({0}, at, INTERVAL '1 minute') GROUP BY 1" + CLOSE
+    )
+    clicks.send(json.dumps({"ms": "slow", "at": time_text(0)}), partition=0)
+    clicks.send(json.dumps({"ms": 5, "at": time_text(0)}), partition=0)
+    clicks.close_windows()
+    with pytest.raises(psycopg.Error, match="a window would lack it"):
+        clicks.output()
+    assert read(clicks.kafka, f"{clicks.name}_out") == []
+
+    clicks.query("ALTER SOURCE {0} SKIP BAD RECORDS")
+    until(has_gone_on)
+    assert [it["sum"] for it in values(clicks.output())] == [5]
 
 
 def test_a_key_of_plain_numeric_is_refused_with_advice_that_works(clicks):

@@ -29,6 +29,15 @@ pub(crate) enum Error {
     )]
     BadRecord(String),
     #[error(
+        "offset {offset} of {topic}-{partition} does not fit its source, and a window would lack it; \
+         correct the source, or go on without it with ALTER SOURCE ... SKIP BAD RECORDS"
+    )]
+    IncompleteWindow {
+        topic: String,
+        partition: i32,
+        offset: i64,
+    },
+    #[error(
         "{rejection}; its dead letter cannot be written until the settings of that topic change"
     )]
     RefusedDeadLetter {

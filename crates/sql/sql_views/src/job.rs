@@ -62,8 +62,8 @@ pub struct ViewJob {
     pub is_upgrade_confirmed: Arc<AtomicBool>,
     /// Set for a sink of upserts.
     pub skip_choice: Option<SkipChoice>,
-    /// Asks the present declarations of its sources.
-    pub is_skipped_by_source: SkipCheck,
+    /// Asks the present statements of its sources, and that of a sink of events.
+    pub is_skipped: SkipCheck,
     /// When a person last accepted its unconfirmed lookups, in milliseconds since 1970, or 0.
     pub lookups_accepted_ms: i64,
     /// The records whose errors are only a warning, each as `TOPIC-PARTITION@OFFSET`.
@@ -96,7 +96,7 @@ pub struct ViewJob {
 /// is not changed in place, and a rebuild for that choice could need records that have expired.
 pub type SkipChoice = Box<dyn Fn() -> bool + Send + Sync>;
 
-/// Tells whether a person has chosen to go on without bad records, for all readers of their source.
+/// Tells whether a person has chosen to go on without some bad records.
 pub type SkipCheck = Box<dyn Fn(&BadRecords) -> bool + Send + Sync>;
 
 /// Writes the keys and the values of a view's topic.

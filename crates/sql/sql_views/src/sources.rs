@@ -508,7 +508,7 @@ impl Sources {
         if let Some(fault) = decoded.fault
             && !self.is_replaying
         {
-            self.note_fault(fault, &decoded, place, exchange);
+            self.note_fault(fault, &decoded, place, exchange)?;
             let decoders = self.decoders[place.source].as_mut();
             if let Some(reason) =
                 decoders.and_then(|it| rejection_reason(it.first(), &decoded, place))

@@ -4,6 +4,7 @@
 //! when a later record of the same key corrects the row, or when a person skips them at the source.
 use super::Sources;
 use crate::{
+    error::{Error, Result},
     exchange::Exchange,
     job::{Decoded, Fault, SourceRow},
     origin::Place,
@@ -11,6 +12,7 @@ use crate::{
     results::{Failure, bad_records_key, failure_change},
 };
 use query::SqlState;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Each checkpoint has these keys. Further records are only counted, so no correction ends them.
 const MAX_BAD_KEYS: usize = 1000;
@@ -75,16 +77,23 @@ impl Sources {
         decoded: &Decoded,
         place: Place<'_>,
         exchange: &mut Exchange,
-    ) {
+    ) -> Result<()> {
         let mut records = BadRecords {
             source: place.source,
             partition: place.partition,
             last_offset: place.record.offset,
             count: 1,
         };
+        if fault == Fault::Bad && self.must_stop_before(&records) {
+            return Err(Error::IncompleteWindow {
+                topic: self.job.sources[place.source].topic.clone(),
+                partition: place.partition,
+                offset: place.record.offset,
+            });
+        }
         if fault != Fault::Bad || !self.job.withholds_results() || self.is_skipped(&records) {
             self.report(fault, records, exchange);
-            return;
+            return Ok(());
         }
 
         // The text of a key is JSON, so it differs from the id of each partition.
@@ -94,11 +103,28 @@ impl Sources {
         records.count += bad.get(&id).map_or(0, |earlier| earlier.count);
         bad.insert(id, records);
         self.report_bad_records(place.source, exchange);
+        Ok(())
+    }
+
+    /// A sink of closed windows has no result that it could withhold, and can take no event back.
+    /// It is started again from time to time.
+    fn must_stop_before(&self, records: &BadRecords) -> bool {
+        let job = &self.job;
+        let may_stop = job
+            .sink()
+            .is_some_and(|it| !it.is_draining && !it.stops_at_bad_record);
+
+        may_stop
+            && job.plan.emits()
+            && job.plan.closes_windows()
+            && job.plan.sources()[records.source].is_append_only
+            && job.is_upgrade_confirmed.load(Relaxed)
+            && !(job.is_skipped)(records)
     }
 
     fn is_skipped(&self, records: &BadRecords) -> bool {
         let job = &self.job;
-        job.skips_errors || job.has_chosen_skipping() || (job.is_skipped_by_source)(records)
+        job.skips_errors || job.has_chosen_skipping() || (job.is_skipped)(records)
     }
 
     /// Sets or deletes the error of a source. Like a warning, it quotes nothing.

@@ -21,11 +21,11 @@ pub(crate) fn skip_choice(context: &ViewContext, view: &Definition) -> Option<Sk
     Some(Box::new(move || sink_skips(&engine.current(), &id)))
 }
 
-/// Whether the definition with this id is that of a sink into Kafka which has chosen to skip.
+/// Whether the definition with this id is that of a sink whose statement has chosen to skip.
 pub(crate) fn sink_skips(engine: &Engine, id: &str) -> bool {
     let relations = engine.objects().relations.values();
     relations
-        .filter(|it| it.is_kafka_sink() && it.has_chosen_skipping())
+        .filter(|it| (it.is_kafka_sink() || it.emits()) && it.has_chosen_skipping())
         .any(|sink| sink.definitions().any(|it| it.id == id))
 }
 
@@ -33,7 +33,11 @@ pub(crate) fn skip_check(context: &ViewContext, view: &Definition) -> SkipCheck 
     let engine = Arc::clone(&context.engine);
     let id = view.id.clone();
     let extents = view.extents.clone();
-    Box::new(move |records: &BadRecords| source_skips(&engine.current(), &id, &extents, records))
+    let emits = view.plan.emits();
+    Box::new(move |records: &BadRecords| {
+        let engine = engine.current();
+        (emits && sink_skips(&engine, &id)) || source_skips(&engine, &id, &extents, records)
+    })
 }
 
 /// Whether a source skips some of its bad records. `id` and `extents` are those of the definition
@@ -51,7 +55,8 @@ pub(crate) fn source_skips(
 
     // Several sources can declare one topic. A table of CREATE TABLE AS does not know which it reads.
     if sources.len() > 1 {
-        let has_id = |view: &Definition| view.id == id || view.trunk().is_some_and(|it| it.id == id);
+        let has_id =
+            |view: &Definition| view.id == id || view.trunk().is_some_and(|it| it.id == id);
         let mut readers = Vec::<&Relation>::new();
         for relation in objects.relations.values() {
             if relation.definitions().any(has_id) {

@@ -271,7 +271,7 @@ fn job(
         skips_errors,
         is_upgrade_confirmed: context.commands.confirmation(),
         skip_choice,
-        is_skipped_by_source: skip_check(context, view),
+        is_skipped: skip_check(context, view),
         lookups_accepted_ms: view.history.lookups_accepted_ms.unwrap_or(0),
         max_state_bytes: view.max_state_bytes,
         allowance,
