@@ -29,8 +29,8 @@ pub(super) enum Reading {
 }
 
 pub(super) enum Shape {
-    /// A value of this type, which needs no conversion.
-    Scalar(Type),
+    /// A value that needs no conversion.
+    Scalar,
     Time(TimeShape),
     Decimal {
         scale: i32,
@@ -39,10 +39,8 @@ pub(super) enum Shape {
     VariableDecimal,
     Record(RecordShape),
     List(Box<Shape>),
-    Map {
-        has_text_keys: bool,
-        values: Box<Shape>,
-    },
+    /// With the shape of its values.
+    Map(Box<Shape>),
     /// The reader's schema has another type for it.
     Promoted(Box<Promotion>),
 }
@@ -110,17 +108,17 @@ impl Shape {
             {
                 Self::Time(time)
             }
-            Kind::Int8 | Kind::Int16 | Kind::Int32 => Self::Scalar(Type::Int4),
-            Kind::Int64 => Self::Scalar(Type::Int8),
-            Kind::Float32 | Kind::Float64 => Self::Scalar(Type::Float8),
-            Kind::Boolean => Self::Scalar(Type::Bool),
-            Kind::String => Self::Scalar(Type::Text),
-            Kind::Bytes => Self::Scalar(Type::Bytea),
+            Kind::Int8
+            | Kind::Int16
+            | Kind::Int32
+            | Kind::Int64
+            | Kind::Float32
+            | Kind::Float64
+            | Kind::Boolean
+            | Kind::String
+            | Kind::Bytes => Self::Scalar,
             Kind::Array(items) => Self::List(inner(items)),
-            Kind::Map(keys, values) => Self::Map {
-                has_text_keys: *keys.kind() == Kind::String && !keys.is_optional(),
-                values: inner(values),
-            },
+            Kind::Map(_, values) => Self::Map(inner(values)),
             Kind::Struct(_) if schema.name() == Some(VARIABLE_DECIMAL) => Self::VariableDecimal,
             Kind::Struct(fields) => Self::Record(RecordShape::new(
                 fields,
@@ -154,7 +152,7 @@ impl Shape {
                 }
                 out.push(']');
             }
-            (Self::Map { values, .. }, Datum::Map(entries)) => {
+            (Self::Map(values), Datum::Map(entries)) => {
                 out.push('{');
                 for (index, (key, value)) in entries.iter().enumerate() {
                     let key = key.as_str();
@@ -183,7 +181,7 @@ impl Shape {
             (_, Datum::Null) => Json::Null,
             (_, Datum::Boolean(truth)) => Json::Bool(*truth),
             (_, Datum::String(text)) => Json::String(without_zero(text)?),
-            (Self::Scalar(_), _) if let Some(number) = value.as_i64() => {
+            (Self::Scalar, _) if let Some(number) = value.as_i64() => {
                 Json::Number(Arc::new(number.into()))
             }
             (Self::Record(record), Datum::Struct(values)) => record.json(values)?,
@@ -193,7 +191,7 @@ impl Shape {
                     .map(|it| shape.json(it))
                     .collect::<Option<_>>()?,
             ),
-            (Self::Map { values, .. }, Datum::Map(entries)) => {
+            (Self::Map(values), Datum::Map(entries)) => {
                 let entry = |(key, value): &(Datum, Datum)| {
                     Some((without_zero(key.as_str()?)?, values.json(value)?))
                 };
@@ -204,20 +202,6 @@ impl Shape {
                 self.write(&mut text, value).ok()?;
                 Json::parse(&text).ok()?
             }
-        })
-    }
-
-    /// Whether [`Self::write`] can refuse a valid value. Its record then has no row.
-    pub(super) fn can_fail(&self) -> bool {
-        self.contains(&|it| {
-            matches!(
-                it,
-                Self::VariableDecimal
-                    | Self::Map {
-                        has_text_keys: false,
-                        ..
-                    }
-            )
         })
     }
 
@@ -234,7 +218,7 @@ impl Shape {
     fn contains(&self, is_wanted: &dyn Fn(&Self) -> bool) -> bool {
         is_wanted(self)
             || match self {
-                Self::List(inner) | Self::Map { values: inner, .. } => inner.contains(is_wanted),
+                Self::List(inner) | Self::Map(inner) => inner.contains(is_wanted),
                 Self::Record(record) => record.members.iter().any(
                     |(_, it)| matches!(it, Member::Written(inner) if inner.contains(is_wanted)),
                 ),

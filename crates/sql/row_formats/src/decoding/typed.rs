@@ -26,7 +26,7 @@ pub(super) fn convert(
     Some(match (raw, shape, kind) {
         (RawField::Null, ..) => Value::Null,
         (_, Shape::Promoted(_), _) => return None,
-        (RawField::Integer(number) | RawField::QuotedInteger(number), Shape::Scalar(_), _) => {
+        (RawField::Integer(number) | RawField::QuotedInteger(number), Shape::Scalar, _) => {
             integer(number, kind, unit)?
         }
         (RawField::Integer(number), Shape::Time(time), _) if are_alike(time.kind, kind) => {
@@ -44,7 +44,7 @@ pub(super) fn convert(
         (RawField::Float32(number), _, Type::Float4) if number.is_normal() => {
             Value::Float(number.into())
         }
-        (RawField::Bytes(bytes), Shape::Scalar(_), Type::Bytea) => Value::Bytes(bytes.into()),
+        (RawField::Bytes(bytes), Shape::Scalar, Type::Bytea) => Value::Bytes(bytes.into()),
         (RawField::Bytes(bytes), &Shape::Decimal { scale }, Type::Numeric)
             if is_usual_decimal(bytes, scale) =>
         {

@@ -59,8 +59,6 @@ pub(super) struct WriterSchema {
     origins: Vec<Origin>,
     /// The fields that no column takes. Each is reported once.
     unknown: Vec<(usize, AtomicBool)>,
-    /// The fields that can make a record bad, even without a column.
-    fallible: Vec<usize>,
     reading: Reading,
 }
 
@@ -151,17 +149,14 @@ impl WriterSchema {
             fields,
             origins: Vec::new(),
             unknown: Vec::new(),
-            fallible: Vec::new(),
             reading: wanted.reading,
             encoding,
         };
 
         schema.origins = schema.origins(wanted);
         let all = 0..schema.fields.len();
-        let unknown = all.clone().filter(|it| !schema.has_column(*it, wanted));
+        let unknown = all.filter(|it| !schema.has_column(*it, wanted));
         schema.unknown = unknown.map(|it| (it, AtomicBool::new(false))).collect();
-        let can_fail = |index: &usize| schema.shape_of(*index, None).can_fail();
-        schema.fallible = all.filter(can_fail).collect();
         Ok(schema)
     }
 
@@ -211,9 +206,6 @@ impl WriterSchema {
             fields,
             json: &json,
         };
-        for &index in &self.fallible {
-            record.field_text(index, &self.shape_of(index, None))?;
-        }
         read(&record)
     }
 
@@ -301,7 +293,7 @@ impl WriterSchema {
             Encoding::Avro(_, schema, _) if let Some(fields) = schema.fields() => {
                 Shape::new(&fields[field].schema, Expected::of(reader), self.reading)
             }
-            _ => Shape::Scalar(Type::Text),
+            _ => Shape::Scalar,
         }
     }
 

@@ -4,7 +4,6 @@
 //! Wider numbers need no conversion.
 use super::{Reading, RecordShape, Shape};
 use crate::source::reader_schema::{ReaderContent, ReaderField, short_name};
-use query::Type;
 use schema::{
     RawField,
     data::{Decimal, Kind, Schema, Value as Datum},
@@ -32,8 +31,8 @@ pub(in crate::decoding) enum Promotion {
         branches: Vec<Option<Shape>>,
         whole: Shape,
     },
-    /// From bytes to a string or back, with the shape of the result.
-    Recoded(Shape),
+    /// From bytes to a string or back.
+    Recoded,
 }
 
 impl<'a> Expected<'a> {
@@ -86,8 +85,7 @@ impl Promotion {
                     whole: Shape::new(schema, Expected::default(), reading),
                 })
             }
-            ("string", "bytes") => Some(Self::Recoded(Shape::Scalar(Type::Bytea))),
-            ("bytes", "string") => Some(Self::Recoded(Shape::Scalar(Type::Text))),
+            ("string", "bytes") | ("bytes", "string") => Some(Self::Recoded),
             _ => None,
         }
     }
@@ -123,12 +121,12 @@ impl Promotion {
                     _ => (whole, value.clone()),
                 }
             }
-            (Self::Recoded(shape), _) if let Some(text) = value.as_str() => {
-                (shape, text.as_bytes().into())
+            (Self::Recoded, _) if let Some(text) = value.as_str() => {
+                (&Shape::Scalar, text.as_bytes().into())
             }
-            (Self::Recoded(shape), _) => {
+            (Self::Recoded, _) => {
                 let text = value.as_bytes().map(String::from_utf8_lossy);
-                (shape, text.as_deref().into())
+                (&Shape::Scalar, text.as_deref().into())
             }
         }
     }
