@@ -69,8 +69,12 @@ pub(crate) fn bad_records_key(source: usize, worker: u32) -> Vec<u8> {
     FailureOrigin::RejectedRecords.key(format!("{source}/{worker}{BAD_RECORDS}").as_bytes())
 }
 
-/// Whether a failure counts records that a person can skip at their source.
+/// Whether a failure counts records that a person can skip at their source, also in a view below.
 pub fn counts_bad_records(key: &[u8]) -> bool {
+    if let Some(name) = key.strip_prefix(&[FAILURE, FailureOrigin::Upstream as u8]) {
+        let lower_key = name.splitn(2, |byte| *byte == b'/').nth(1);
+        return lower_key.is_some_and(counts_bad_records);
+    }
     unreadable_source(key).is_some() && key.ends_with(BAD_RECORDS.as_bytes())
 }
 
