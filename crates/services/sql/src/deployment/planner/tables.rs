@@ -143,6 +143,14 @@ impl Planner<'_> {
         let mut options = create.options.clone();
         options.retain(|(name, _)| TIME_OPTIONS.contains(&name.as_str()));
         options.push(("topic".to_owned(), OptionValue::Plain(topic)));
+
+        // The topic of a table is compacted even if it has no primary key.
+        let is_key = |it: &TableConstraint| matches!(it, TableConstraint::PrimaryKey(_));
+        if !table.constraints.iter().any(is_key) {
+            let append = OptionValue::Plain("append".to_owned());
+            options.push(("envelope".to_owned(), append));
+        }
+
         self.source(
             "",
             CreateSource {
