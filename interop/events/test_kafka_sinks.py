@@ -211,8 +211,12 @@ def test_columns_replace_the_parts_of_a_record(clicks):
     assert (record.key(), record.value(), record.headers()) == (b"old", b"5", ids[:1])
 
 
+def send_click(clicks, ms):
+    clicks.send(json.dumps({"who": 1, "ms": ms, "at": time_text(0)}), partition=0)
+
+
 def test_a_small_quotient_is_rounded_for_avro(dev, clicks):
-    clicks.send('{"who": 1, "ms": 30000}')
+    send_click(clicks, 30000)
     query = "SELECT who, count(*)::numeric / sum(ms) AS rate FROM {0} GROUP BY who"
     clicks.sink(query, "format = 'avro'")
 
@@ -349,12 +353,12 @@ def test_a_total_is_withheld_while_a_row_fails(clicks, kind, remedy):
 
 def test_upserts_skip_a_record_of_a_stream_without_a_rebuild(clicks):
     query = "SELECT who, sum(100 / ms) AS total FROM {0} GROUP BY who"
-    clicks.send('{"who": 1, "ms": 10}')
+    send_click(clicks, 10)
     clicks.sink(query)
     clicks.output()
 
-    clicks.send('{"who": 1, "ms": 0}', partition=0)
-    clicks.send('{"who": 1, "ms": 20}', partition=0)
+    send_click(clicks, 0)
+    send_click(clicks, 20)
     with pytest.raises(psycopg.errors.DivisionByZero, match="on_error = 'skip'"):
         clicks.output()
     assert [it["total"] for it in values(read(clicks.kafka, f"{clicks.name}_out"))] == [10]
@@ -373,7 +377,7 @@ def test_an_unreadable_record_withholds_all_totals_until_its_source_skips_it(cli
         clicks.query("FLUSH {0}_sum")
 
     query = "SELECT who AS city, sum(ms) AS total FROM {0} GROUP BY who"
-    clicks.send('{"who": 1, "ms": 10}', partition=0)
+    send_click(clicks, 10)
     clicks.sink(query)
     clicks.query(f"CREATE MATERIALIZED VIEW {{0}}_sum WITH (kafka_topic = '{{0}}_sum') AS {query}")
     flush()
@@ -381,8 +385,8 @@ def test_an_unreadable_record_withholds_all_totals_until_its_source_skips_it(cli
     # No rebuild could find the earlier records, and the statement covers no later one.
     for whole in [[10], [10, 15]]:
         clicks.command("topic", "empty", clicks.name, "--yes")
-        clicks.send('{"who": 1, "ms": "slow"}', partition=0)
-        clicks.send('{"who": 1, "ms": 5}', partition=0)
+        send_click(clicks, "slow")
+        send_click(clicks, 5)
         for name in ["{0}_out", "{0}_sum"]:
             with pytest.raises(psycopg.DataError, match="SKIP BAD RECORDS"):
                 clicks.query(f"FLUSH {name}")
