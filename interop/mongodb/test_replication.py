@@ -381,6 +381,7 @@ class Faults(Case):
         until("document", database.client["copy"].t.find_one)
         admin.delete_topics(["t"])["t"].result()
         self.broker.write("t", [(None, "{n: 2}")])
+        self.worker.accept_loss("sink", "was created again")
         self.worker.wait_for_status("sink", "would overwrite")
         self.assertEqual(database.client["copy"].t.distinct("n"), [1])
         self.worker.accept_loss("sink", "would overwrite")

@@ -145,17 +145,16 @@ const DISRUPTIONS: [Disruption; 4] = [
     Disruption::OtherCluster,
 ];
 
-async fn check_source(plugin: &ConnectorPlugin) {
+async fn check_source(plugin: &ConnectorPlugin, losses: &[Disruption]) {
     for disruption in DISRUPTIONS {
         for moment in [Moment::Running, Moment::Stopped] {
             let outcome =
                 check_source_disruption(plugin, &mut ReplicaSet::start().await, disruption, moment)
                     .await;
-            let is_right = match disruption {
-                Disruption::Restore | Disruption::OtherCluster => {
-                    matches!(outcome, Outcome::Loss(_))
-                }
-                _ => outcome == Outcome::Complete,
+            let is_right = if losses.contains(&disruption) {
+                matches!(outcome, Outcome::Loss(_))
+            } else {
+                outcome == Outcome::Complete
             };
             assert!(is_right, "{disruption:?} while {moment:?}: {outcome:?}");
         }
@@ -165,13 +164,20 @@ async fn check_source(plugin: &ConnectorPlugin) {
 #[tokio::test]
 #[ignore = "needs MongoDB; run by cargo xtask interop mongodb-faults"]
 async fn the_source_reports_each_gap() {
-    check_source(&mongodb::source()).await;
+    let losses = [Disruption::Restore, Disruption::OtherCluster];
+    check_source(&mongodb::source(), &losses).await;
 }
 
 #[tokio::test]
 #[ignore = "needs MongoDB; run by cargo xtask interop mongodb-faults"]
 async fn debeziums_source_reports_each_gap() {
-    check_source(&mongodb::debezium_source()).await;
+    // Its format has no event for a dropped collection.
+    let losses = [
+        Disruption::Restore,
+        Disruption::OtherCluster,
+        Disruption::Recreate,
+    ];
+    check_source(&mongodb::debezium_source(), &losses).await;
 }
 
 #[tokio::test]
