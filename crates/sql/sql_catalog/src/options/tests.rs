@@ -47,7 +47,8 @@ const SOURCES: &[(Statement, &str, &str)] = &[
     (KAFKA_SOURCE, "topic=t topic=t", r#"parameter "topic" specified more than once"#),
     (KAFKA_SOURCE, "kafka_topic=$env:A", "kafka_topic takes no SECRET"),
     (KAFKA_SOURCE, "Topic=t", "unrecognized parameter \"Topic\"; This source has: topic (or kafka_topic), format, \
-        key_format, envelope, start, new_fields, idle_timeout, max_ahead, clock, timestamp_unit, key, reader_schema."),
+        key_format, envelope, start, new_fields, idle_timeout, max_ahead, clock, timestamp_unit, key, reader_schema, \
+        on_error."),
     (WEBHOOK_SOURCE, "kafka_topic=t token=$env:A", "t "),
     (WEBHOOK_SOURCE, "token=abc", "a statement is stored, so it must not have a secret in it; \
         Write token = SECRET 'env:SQL_SECRET_NAME' or SECRET 'file:PATH:KEY'."),
