@@ -380,6 +380,7 @@ def test_an_unreadable_record_withholds_all_totals_until_its_source_skips_it(cli
     send_click(clicks, 10)
     clicks.sink(query)
     clicks.query(f"CREATE MATERIALIZED VIEW {{0}}_sum WITH (kafka_topic = '{{0}}_sum') AS {query}")
+    clicks.query("CREATE MATERIALIZED VIEW {0}_top AS SELECT max(total) FROM {0}_sum")
     flush()
 
     # No rebuild could find the earlier records, and the statement covers no later one.
@@ -387,7 +388,7 @@ def test_an_unreadable_record_withholds_all_totals_until_its_source_skips_it(cli
         clicks.command("topic", "empty", clicks.name, "--yes")
         send_click(clicks, "slow")
         send_click(clicks, 5)
-        for name in ["{0}_out", "{0}_sum"]:
+        for name in ["{0}_out", "{0}_sum", "{0}_top"]:
             with pytest.raises(psycopg.DataError, match="SKIP BAD RECORDS"):
                 clicks.query(f"FLUSH {name}")
         assert published() == [whole, whole]

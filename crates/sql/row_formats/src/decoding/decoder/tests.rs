@@ -303,6 +303,22 @@ fn a_value_has_the_form_of_the_readers_type() {
 }
 
 #[test]
+fn a_decimal_that_is_too_long_fails_only_its_readers() {
+    let topic = Topic::new(RecordFormat::Avro);
+    let record = topic.write(
+        r#"{"name":"a","type":"int"},{"name":"b","type":{"type":"record",
+        "name":"VariableScaleDecimal","namespace":"io.debezium.data",
+        "fields":[{"name":"scale","type":"int"},{"name":"value","type":"bytes"}]}}"#,
+        r#"{"a":7,"b":{"scale":5000,"value":"AAAA"}}"#,
+    );
+
+    let source = topic.source("a int, b numeric");
+    let read = |column| decode(&topic.decoder(&source).reading(&[column]), None, &record);
+    assert_eq!(read(0).unwrap(), [Value::Int(7)]);
+    assert!(read(1).is_err());
+}
+
+#[test]
 fn the_keys_of_records_match_in_other_spellings_and_those_of_maps_do_not() {
     let record = r#"{"name":"a","type":{"type":"record","name":"S","fields":[{"name":"ZIP_CODE","type":"int"}]}}"#;
     let map = r#"{"name":"a","type":{"type":"map","values":"int"}}"#;
