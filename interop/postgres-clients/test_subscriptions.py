@@ -115,7 +115,7 @@ def test_only_a_pull_query_for_all_rows_fails_with_its_view(dev: Dev) -> None:
     # A lookup has the last whole result, until the row is gone.
     assert pull("WHERE id = 1")[0]["row"]["columns"] == [1, 3]
     dev.query("DELETE FROM t WHERE id = 3")
-    until(lambda: "row" not in pull("WHERE id = 1")[0])
+    until(lambda: pull("WHERE id = 1") == [])
 
 
 def test_a_push_query_outlasts_all_but_a_lost_column(dev: Dev) -> None:
