@@ -281,6 +281,7 @@ test("a file whose stream exists can still be added to it", async () => {
   await ui.drop("events.csv", `${SALES}West;25.02.2026;1\n`);
   await ui.press("Use a stream");
   await ui.seen(/events gets 3 columns/);
+  await allowRejections();
   await ui.confirm("Load");
   await ui.seen(/Loaded 1 row into events, which had 4 already/);
   ui.assertQuiet(/uploads/);
