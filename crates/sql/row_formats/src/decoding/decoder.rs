@@ -19,7 +19,13 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use query::{Error, Result, Type, Value, algebra::RowEvaluator};
 use schema::{KEY_SCHEMA_ID_HEADER, VALUE_SCHEMA_ID_HEADER, json::Json, registry::Registry};
-use std::{borrow::Cow, sync::Arc};
+use std::{
+    borrow::Cow,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
 use streams::InputRecord;
 use table::{RowCodec, Versions};
 
@@ -56,6 +62,8 @@ pub struct SourceDecoder {
     /// Those that no thread uses just now. Each keeps its compiled regular expressions.
     evaluators: Mutex<Vec<RowEvaluator>>,
     outage: Arc<dyn RegistryOutage>,
+    /// Whether a record is bad if its value contradicts its key. Otherwise the key wins.
+    rejects_key_conflicts: Arc<AtomicBool>,
 }
 
 impl SourceDecoder {
@@ -78,6 +86,7 @@ impl SourceDecoder {
             layout: Layout::new(source, &all),
             evaluators: Mutex::default(),
             outage,
+            rejects_key_conflicts: Arc::new(AtomicBool::new(true)),
             cells,
         };
         Ok(decoder.reading(&all))
@@ -107,6 +116,13 @@ impl SourceDecoder {
     /// Makes it note no fields that the source lacks, for a reader that passes whole records on.
     pub fn ignoring_new_fields(mut self) -> Self {
         self.source.warns_of_new_fields = false;
+        self
+    }
+
+    /// Lets a record's key win over its value until the flag is set. A view that cannot withhold its
+    /// result yet would delete the row of each such record.
+    pub fn preferring_keys_until(mut self, is_confirmed: Arc<AtomicBool>) -> Self {
+        self.rejects_key_conflicts = is_confirmed;
         self
     }
 
@@ -497,10 +513,12 @@ impl SourceDecoder {
                 Some(_) => {}
                 None => {
                     self.cells.findings.note_key_conflict(&column.name);
-                    return Err(misfit(format!(
-                        "its value has another \"{}\" than its key",
-                        column.name
-                    )));
+                    if self.rejects_key_conflicts.load(Relaxed) {
+                        let name = &column.name;
+                        return Err(misfit(format!(
+                            "its value has another \"{name}\" than its key"
+                        )));
+                    }
                 }
             }
         }

@@ -319,6 +319,24 @@ fn a_decimal_that_is_too_long_fails_only_its_readers() {
 }
 
 #[test]
+fn a_key_wins_over_its_value_only_until_the_confirmation() {
+    let topic = Topic::new(RecordFormat::Json);
+    let mut source = topic.source("id int");
+    source.envelope = Envelope::Upsert;
+    source.description.key = vec![1];
+
+    let is_confirmed = Arc::new(AtomicBool::new(false));
+    let decoder = topic
+        .decoder(&source)
+        .preferring_keys_until(Arc::clone(&is_confirmed));
+    let read = || decode(&decoder, Some(b"42"), &Bytes::from_static(br#"{"id":1}"#));
+    assert_eq!(read().unwrap(), [Value::Int(42)]);
+
+    is_confirmed.store(true, Relaxed);
+    assert!(read().is_err());
+}
+
+#[test]
 fn the_keys_of_records_match_in_other_spellings_and_those_of_maps_do_not() {
     let record = r#"{"name":"a","type":{"type":"record","name":"S","fields":[{"name":"ZIP_CODE","type":"int"}]}}"#;
     let map = r#"{"name":"a","type":{"type":"map","values":"int"}}"#;

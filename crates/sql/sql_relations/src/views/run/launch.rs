@@ -159,7 +159,10 @@ fn job(
             ViewSource::Topic(source) => {
                 let registry = context.environment.host.registry.as_ref();
                 let columns = &view.plan.sources()[source_index].columns;
-                let mut decoder = wait.decoder(source, registry)?.reading(columns);
+                let mut decoder = wait
+                    .decoder(source, registry)?
+                    .reading(columns)
+                    .preferring_keys_until(context.commands.confirmation());
                 if view.passes_records_of(source_index) {
                     decoder = decoder.ignoring_new_fields();
                 }
