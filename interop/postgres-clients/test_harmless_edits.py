@@ -193,7 +193,7 @@ class TestHints:
             statement = f"CREATE OR REPLACE MATERIALIZED VIEW revenue AS {query}"
 
         hint = hint_of(shop, statement)
-        assert ("to CREATE OR REPLACE MATERIALIZED VIEW" in hint) == ("first run" in hint)
+        assert ("first run" in hint) == (edited != "view")
         if option := re.search(rf"add (WITH \(history = '{choice}'\))", hint):
             statement = statement.replace(" AS ", f" {option[1]} AS ", 1)
         else:
