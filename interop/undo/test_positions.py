@@ -178,6 +178,8 @@ def test_no_sink_writes_a_topic_that_was_restored_as_a_copy(tmp_path: Path) -> N
             cluster.restore("orders", point)
 
         pipeline.write(10)
+        pipeline.expect_problem("accept-loss sink", "was created again")
+        accept_loss(pipeline, "sink")
         pipeline.expect_problem("sink", "with new offsets")
         pipeline.expect_problem("live")
         for query in ("TOTALS", "COPIED"):
@@ -209,6 +211,8 @@ def test_a_copy_holds_a_sink_that_gets_no_offsets(tmp_path: Path, options: list[
             cluster.restore("orders", point, *options)
 
         for sink in ("sink", "newer"):
+            pipeline.expect_problem(f"accept-loss {sink}", "was created again")
+            accept_loss(pipeline, sink)
             pipeline.expect_problem(f"accept-loss {sink}", "with new offsets")
         assert len(target.read_text().splitlines()) == 60
         status = f"{pipeline.connect}/connectors/source/status"
