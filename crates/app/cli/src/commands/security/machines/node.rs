@@ -21,8 +21,8 @@ use std::{
 /// certificates.
 ///
 /// It reads cluster.properties and the other files in the directory of `cluster init`, and connects
-/// to nothing. Each folder gets new certificates. A directory of release 0.4.0 first gets a
-/// cluster.properties with the settings of its folders.
+/// to nothing. Each folder gets new certificates. A directory without a cluster.properties first
+/// gets one, with the settings of its folders.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem cluster node prod
