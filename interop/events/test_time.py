@@ -105,27 +105,32 @@ def test_sessions_equal_a_batch_and_ksqldb_through_a_kill(dice):
     kill(dev.process)
 
 
-def test_late_rows_are_reported_or_count_while_their_window_is_open(dev):
+def test_a_row_is_late_only_after_its_window(dev):
     query = "SELECT window_end, count(*) AS n FROM TUMBLE(ticks, at, INTERVAL '1 hour') GROUP BY 1"
     source(dev, "ticks")
     send(dev, "ticks", [("a", it) for it in (60, 30, 50, 10, 600, 590, 3604, 3599, 3605, 3599)])
-    sink(dev, "strict", query + CLOSE)
-    sink(dev, "lenient", query + CLOSE, ", late_after = 'window'")
+    sink(dev, "closed_hours", query + CLOSE)
     dev.query(f"CREATE MATERIALIZED VIEW hours AS {query}")
 
-    assert [it["n"] for it in output(dev, "strict")] == [3]
-    assert [it["n"] for it in output(dev, "lenient")] == [7]
-    messages = {row[0]: row[-1] for row in dev.query("SHOW SINKS")}
-    assert messages["strict"].startswith("late rows: 5 (late_after = 'window'")
-    assert messages["lenient"] == "late rows: 1"
-    report = doctor(dev)
-    assert "warning sink `public.strict` has 5 rows that it left out as late" in report
-    assert "late_after = 'window'" in report
-
-    dev.query(f"CREATE OR REPLACE MATERIALIZED VIEW hours WITH (late_after = 'window') AS {query}")
+    assert [it["n"] for it in output(dev, "closed_hours")] == [7]
     assert dev.query("SELECT n FROM public.hours ORDER BY window_end") == [(7,), (2,)]
-    with pytest.raises(psycopg.Error, match="no watermark closes a window"):
-        sink(dev, "plain", "SELECT * FROM ticks", ", late_after = 'window'")
+    messages = {row[0]: row[-1] for row in dev.query("SHOW SINKS")}
+    assert messages["closed_hours"] == "late rows: 1"
+    assert "warning sink `public.closed_hours` has 1 row that it left out as late" in doctor(dev)
+
+    with pytest.raises(psycopg.Error, match="late_after was removed"):
+        sink(dev, "plain", query + CLOSE, ", late_after = 'window'")
+
+
+def test_a_total_without_windows_has_every_row(dev):
+    source(dev, "beats")
+    dev.query("CREATE MATERIALIZED VIEW all_beats AS SELECT count(*), count(at) AS timed FROM beats")
+    send(dev, "beats", [("a", 9000), ("a", 1)])
+    dev.produce("beats", ['{"who": "a"}'])
+
+    dev.query("FLUSH all_beats")
+    assert dev.query("TABLE public.all_beats") == [(3, 2)]
+    assert dev.query("SHOW LATE ROWS FROM all_beats") == []
 
 
 def test_pairs_leave_at_once_and_are_not_late_for_a_following_window(dev):

@@ -593,12 +593,13 @@ def test_the_topic_of_a_view_can_have_a_watermark(dev: Dev, declare: Declare) ->
 def test_late_rows_outlast_a_rebuild(dev: Dev, declare: Declare) -> None:
     source = declare("tardy")
     source.write(events(100, 1))
-    create(dev, "tardies", "SELECT count(*) FROM tardy")
+    by_minute = "FROM tardy GROUP BY date_trunc('minute', ts)"
+    create(dev, "tardies", f"SELECT count(*) {by_minute}")
     prefix = dict(dev.query("DESCRIBE tardies EXTENDED"))["late rows"].rpartition(".")[0]
 
     def late_offsets_after_rebuild(aggregate: str) -> list[str]:
         dev.query(f"""CREATE OR REPLACE MATERIALIZED VIEW tardies WITH (history = 'discard')
-            AS SELECT {aggregate} FROM tardy""")
+            AS SELECT {aggregate} {by_minute}""")
         return [it[2] for it in dev.query("SHOW LATE ROWS FROM tardies")]
 
     assert late_offsets_after_rebuild("sum(n)") == ["1"]

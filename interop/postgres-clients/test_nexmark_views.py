@@ -116,6 +116,12 @@ def kill(server: SqlServer, *, loses_folder: bool) -> None:
     server.start()
 
 
+def late_rows(year: Year, view: str, source: TimedSource) -> list[tuple[int, int]]:
+    """Returns the partition and the offset of each row that a view has left out."""
+    listed = year.server.query(f"SHOW LATE ROWS FROM {view}")
+    return [(int(row[1]), int(row[2])) for row in listed if row[0] == source.name]
+
+
 @pytest.mark.parametrize("name", QUERIES)
 def test_a_view_equals_the_batch(year: Year, postgres: Server, name: str) -> None:
     batch = in_standard_sql(QUERIES[name])
@@ -123,17 +129,28 @@ def test_a_view_equals_the_batch(year: Year, postgres: Server, name: str) -> Non
         watermark = min(year.sources["bids"].latest.values()) - LATENESS
         batch = f"SELECT * FROM ({batch}) windows WHERE window_end <= '{watermark}'"
 
-    expected = postgres.query(batch)
+    found = flushed(year.server, name)
+    with postgres.connect() as connection, connection.transaction(force_rollback=True):
+        for source in year.sources.values():
+            late = late_rows(year, name, source)
+            assert set(late) <= source.overdue.keys()
+            counted = [row for place, row in source.overdue.items() if place not in late]
+            connection.execute(*source.insertion(counted))
+        expected = connection.execute(batch).fetchall()
+
     assert expected
-    assert_same(flushed(year.server, name), expected, name)
+    assert_same(found, expected, name)
 
 
 @pytest.mark.parametrize("name", ["q0", "q5"])
 def test_each_late_row_is_kept_once(year: Year, name: str) -> None:
-    late = year.sources["bids"].late
+    bids = year.sources["bids"]
+    late = late_rows(year, name, bids)
     assert late
-    assert statuses(year.server.http)[name]["lateRows"] == len(late)
-    assert len(year.server.query(f"SHOW LATE ROWS FROM {name}")) == len(late)
+    assert statuses(year.server.http)[name]["lateRows"] == len(late) == len(set(late))
+
+    # Only a view with windows has results that are still open for an overdue row.
+    assert name != "q0" or set(late) == bids.overdue.keys()
 
 
 @pytest.mark.parametrize("name", BOUNDED)

@@ -62,13 +62,15 @@ def statuses(url: str) -> dict[str, Row]:
 
 @dataclass
 class TimedSource:
-    """A source with a watermark for its column `ts`. PostgreSQL gets the rows that are not late."""
+    """A source with a watermark for its column `ts`. PostgreSQL gets the rows within its lateness."""
 
     dev: Dev
     postgres: Server
     name: str
     lateness: timedelta = timedelta(seconds=5)
-    late: list[Row] = field(default_factory=list)
+    # The other rows, by their partition and offset. A view lacks those whose results had closed.
+    overdue: dict[tuple[int, int], Row] = field(default_factory=dict)
+    ends: Counter[int] = field(default_factory=Counter)
     latest: dict[int, datetime] = field(default_factory=dict)
 
     def declare(self, server: Server, columns: str, partitions: int = 1, options: str = "") -> None:
@@ -88,11 +90,19 @@ class TimedSource:
             partition = row.get("partition", 0)
             lines[partition].append(json.dumps(row, default=str))
             latest = self.latest[partition] = max(row["ts"], self.latest.get(partition, row["ts"]))
-            (self.late if row["ts"] < latest - self.lateness else on_time).append(row)
+            if row["ts"] < latest - self.lateness:
+                self.overdue[partition, self.ends[partition]] = row
+            else:
+                on_time.append(row)
+            self.ends[partition] += 1
 
         for partition, records in lines.items():
             self.dev.produce(self.name, records, "-p", str(partition))
-        self.postgres.query(
+        self.postgres.query(*self.insertion(on_time))
+
+    def insertion(self, rows: list[Row]) -> tuple[str, list[str]]:
+        """Returns the statement that gives PostgreSQL some rows, and its parameters."""
+        return (
             f"INSERT INTO {self.name} SELECT * FROM json_populate_recordset(NULL::{self.name}, %s)",
-            [json.dumps(on_time, default=str)],
+            [json.dumps(rows, default=str)],
         )

@@ -221,7 +221,8 @@ def test_late_rows_have_only_the_granted_columns(company: Company) -> None:
     watermark = "WATERMARK FOR seen AS seen - INTERVAL '5 seconds'"
     company.sql("bank", f"CREATE SOURCE bank.visits (seen timestamp, {watermark}) FROM KAFKA")
     company.sql("bank", f"GRANT SELECT ON bank.visits TO {TEAM}")
-    company.sql("tax", "CREATE MATERIALIZED VIEW tax.days AS SELECT count(*) FROM bank.visits")
+    days = "SELECT count(*) FROM bank.visits GROUP BY seen::date"
+    company.sql("tax", f"CREATE MATERIALIZED VIEW tax.days AS {days}")
     company.sql("tax", "GRANT SELECT ON tax.days TO pay")
     for seen in ["2024-05-02 09:00:00", "2024-05-01 09:00:00", MARK]:
         company.command("produce bank-visits", json.dumps({"seen": seen, "pin": MARK}))

@@ -82,8 +82,8 @@ const EVENT_TIME_VERSION: u32 = 2;
 /// The plans of [`Rules::SmallState`] have it, and continuations.
 const SINK_VERSION: u32 = 3;
 
-/// Only plans with sessions have it, with a left join that only appends, or that admit the rows of
-/// open windows. So do continuations that convert a table, or compute a discarded total which can fail.
+/// Only plans with sessions have it, or with a left join that only appends. So do continuations that
+/// convert a table, or compute a discarded total which can fail.
 const SESSION_VERSION: u32 = 4;
 
 /// What a plan depends on, besides its query.
@@ -183,9 +183,6 @@ pub(crate) struct Content {
     origin_steps: BTreeSet<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     result_time: Option<ResultTime>,
-    /// See [`ViewPlan::admitting_rows_of_open_windows`].
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    admits_rows_of_open_windows: bool,
     /// Release 0.4.0 runs the plan correctly without it.
     #[serde(default, skip_serializing_if = "past::Past::is_whole")]
     past: past::Past,
@@ -224,7 +221,6 @@ impl Content {
             state_numbers: BTreeMap::new(),
             result_time: graph.result_time,
             origin_steps: BTreeSet::new(),
-            admits_rows_of_open_windows: false,
             past: past::Past::default(),
         }
     }

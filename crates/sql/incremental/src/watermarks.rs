@@ -17,7 +17,8 @@
 //! partition 0 becomes idle            130            130            120
 //! ```
 //!
-//! The row with 115 is not before the watermark, but it is too far behind its own partition.
+//! The row with 115 is not before the watermark, but it is too far behind its own partition. It still
+//! counts if its results are [open](crate::OpenWindows).
 //!
 //! In a *derived* topic, which a query or a view writes, one subtask can be hours ahead of another within
 //! a partition. So a time counts there only once it is *settled*: the writers have worked off all
@@ -171,6 +172,10 @@ struct PartitionClock {
 }
 
 impl PartitionClock {
+    fn wake(&mut self) {
+        self.quiet = None;
+    }
+
     fn move_within_clock(&mut self, mut time: i64, row: Arrival) {
         if row.written_ms >= 0 {
             time = time.min(row.written_ms.saturating_mul(1000));
@@ -225,14 +230,25 @@ impl SourceClock {
         mut is_excused: impl FnMut(i64, i64) -> bool,
     ) -> bool {
         let limit = self.limit(row.partition, rules);
-        let partition = self.partitions.entry(row.partition).or_default();
-        partition.quiet = None;
+        let is_on_time = row.time_micros.is_some_and(|time| {
+            limit.is_none_or(|limit| time >= limit || is_excused(time, limit))
+        });
 
-        let counts =
-            |time: &i64| limit.is_none_or(|limit| *time >= limit || is_excused(*time, limit));
-        let Some(time) = row.time_micros.filter(counts) else {
+        if is_on_time {
+            self.note(row, rules);
+        } else {
+            self.partitions.entry(row.partition).or_default().wake();
             self.late_rows += 1;
-            return false;
+        }
+        is_on_time
+    }
+
+    /// Takes note of a row that counts, whatever its time.
+    pub fn note(&mut self, row: Arrival, rules: &WatermarkRules) {
+        let partition = self.partitions.entry(row.partition).or_default();
+        partition.wake();
+        let Some(time) = row.time_micros else {
+            return;
         };
 
         let ahead = time.saturating_sub(row.written_ms.saturating_mul(1000));
@@ -244,7 +260,6 @@ impl SourceClock {
         } else {
             partition.time = partition.time.max(Some(time));
         }
-        true
     }
 
     /// Returns the time of a partition. `is_at_end` says that all that it had at `now_ms` is read.

@@ -136,8 +136,7 @@ pub(crate) type Clocks = BTreeMap<usize, SourceClock>;
 pub(crate) struct EventTime {
     job: Arc<ViewJob>,
     pub clocks: Clocks,
-    /// Set if a row counts while its window is open.
-    open_windows: Option<OpenWindows>,
+    open_windows: OpenWindows,
     /// By the index of their source.
     settling: BTreeMap<usize, Settling>,
     /// The topics in which rows are looked up. For a stored table, it is the journal.
@@ -239,10 +238,12 @@ impl EventTime {
             time_micros,
         };
         let clock = self.clocks.entry(source).or_default();
-        let has_open_window = |time, limit| {
-            let windows = self.open_windows.as_mut();
-            windows.is_some_and(|it| it.contain(source, time, limit))
-        };
+        if !self.open_windows.can_close(source) {
+            clock.note(arrival, &timed.rules);
+            return true;
+        }
+
+        let has_open_window = |time, limit| self.open_windows.contain(source, time, limit);
         if clock.admit_excusing(arrival, &timed.rules, has_open_window) {
             return true;
         }
@@ -485,6 +486,7 @@ impl EventTime {
             .event_time
             .sources
             .iter()
+            .filter(|(source, _)| self.open_windows.can_close(**source))
             .filter_map(|(&source, timed)| {
                 let clock = self.clocks.get(&source)?;
                 let silent_since = clock

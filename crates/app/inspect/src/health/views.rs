@@ -211,11 +211,7 @@ fn time_left(left_ms: i64) -> String {
 /// statement settles late rows, so that warning ends after a day.
 fn late_rows(view: &Value, name: &str) -> Option<Diagnosis> {
     let count = view["lateRows"].as_u64().filter(|it| *it > 0)?;
-    let remedy = if view["couldAdmitLateRows"] == true {
-        "with the option `late_after = 'window'`, a row counts while its window is open"
-    } else {
-        "a longer interval in the source's `WATERMARK` lets such rows count"
-    };
+    let remedy = "a longer interval in the source's `WATERMARK` lets such rows count";
 
     let is_recent = view["lastLateAgeMs"].as_i64().is_some_and(|it| it < DAY_MS);
     let needs_warning = kind_of(view) == SINK && is_recent;

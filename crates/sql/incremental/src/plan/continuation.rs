@@ -311,8 +311,7 @@ fn reads_alike(old: &ViewPlan, new: &ViewPlan) -> bool {
         old.event_time.is_some() == new.event_time.is_some()
             && pairs.all(|(before, now)| before.name != now.name || keeps_values(before, now))
     };
-    old.0.admits_rows_of_open_windows == new.0.admits_rows_of_open_windows
-        && all_pairs(old.sources(), new.sources(), is_alike)
+    all_pairs(old.sources(), new.sources(), is_alike)
 }
 
 /// The last step keeps its state. The others after the body begin without any.

@@ -72,7 +72,6 @@ impl ViewPlan {
     pub fn grafted_on(&self, earlier: &Self) -> Option<Self> {
         let zone = self.zone_after(earlier)?.clone();
         let has_same_frame = self.partitions() == earlier.partitions()
-            && self.0.admits_rows_of_open_windows == earlier.0.admits_rows_of_open_windows
             && self.sources().len() == earlier.sources().len();
         if !has_same_frame {
             return None;

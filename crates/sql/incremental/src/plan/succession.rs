@@ -12,7 +12,6 @@ impl ViewPlan {
         let has_same_frame = self.zone_after(earlier).is_some()
             && self.partitions() == earlier.partitions()
             && self.stages() == earlier.stages()
-            && self.0.admits_rows_of_open_windows == earlier.0.admits_rows_of_open_windows
             && earlier.0.state_numbers.is_empty()
             && all_pairs(earlier.sources(), self.sources(), reads_like);
 

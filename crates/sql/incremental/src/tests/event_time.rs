@@ -248,14 +248,7 @@ fn the_advice_for_match_recognize_runs() {
 fn a_row_is_excused_while_all_its_windows_are_open() {
     let sql = "SELECT window_end, count(*) FROM TUMBLE(asks, t, '60 s') GROUP BY 1 UNION ALL \
         SELECT window_end, count(*) FROM TUMBLE(asks, t, '20 s', '5 s') GROUP BY 1 EMIT ON WINDOW CLOSE";
-    let strict = Database::default().plan(sql, 1).unwrap();
-    assert!(strict.open_windows().is_none());
-
-    let plan = strict.clone().admitting_rows_of_open_windows().unwrap();
-    assert!(!plan.runs_like(&strict));
-    assert!(!plan.can_succeed(&strict) && plan.grafted_on(&strict).is_none());
-
-    let mut windows = plan.open_windows().unwrap();
+    let mut windows = Database::default().plan(sql, 1).unwrap().open_windows();
     for (time, watermark, is_open) in [
         (45, 59, true),
         (44, 59, false),
@@ -272,27 +265,23 @@ fn a_row_is_excused_while_all_its_windows_are_open() {
 }
 
 #[test]
-fn rows_of_open_windows_are_refused_where_they_would_change_closed_results() {
-    for (sql, reason) in [
-        ("SELECT n, count(*) FROM events GROUP BY 1", "no watermark"),
-        ("SELECT n, count(*) FROM asks GROUP BY 1", "fixed grid"),
-        ("SELECT t, count(*) FROM asks GROUP BY 1", "fixed grid"),
-        (
-            "SELECT window_end, count(*) FROM HOP(asks, t, '2 s', '6 s') GROUP BY 1",
-            "several windows",
-        ),
-        (
-            "SELECT window_end, count(*) FROM SESSION(asks, t, '2 s') GROUP BY 1 EMIT ON WINDOW CLOSE",
-            "fixed grid",
-        ),
-        (
-            "SELECT date_trunc('hour', a.t), count(*) FROM asks a JOIN bids b \
-             ON b.t BETWEEN a.t AND a.t + interval '1 s' GROUP BY 1",
-            "fixed grid",
-        ),
+fn no_row_is_excused_that_would_change_a_closed_result() {
+    for sql in [
+        "SELECT t, count(*) FROM asks GROUP BY 1",
+        "SELECT window_end, count(*) FROM HOP(asks, t, '2 s', '6 s') GROUP BY 1",
+        "SELECT window_end, count(*) FROM SESSION(asks, t, '2 s') GROUP BY 1 EMIT ON WINDOW CLOSE",
+        "SELECT date_trunc('hour', a.t), count(*) FROM asks a JOIN bids b \
+         ON b.t BETWEEN a.t AND a.t + interval '1 s' GROUP BY 1",
     ] {
-        let plan = Database::default().plan(sql, 1).unwrap();
-        let error = plan.admitting_rows_of_open_windows().unwrap_err();
-        assert!(error.message().contains(reason), "{sql}: {error}");
+        let mut windows = Database::default().plan(sql, 1).unwrap().open_windows();
+        assert!(windows.can_close(0), "{sql}");
+        assert!(!windows.contain(0, 59 * SECOND, 60 * SECOND), "{sql}");
     }
+}
+
+#[test]
+fn a_total_without_windows_closes_nothing() {
+    let sql = "SELECT n, count(*) FROM asks GROUP BY 1";
+    let plan = Database::default().plan(sql, 1).unwrap();
+    assert!(!plan.open_windows().can_close(0));
 }

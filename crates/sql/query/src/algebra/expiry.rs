@@ -376,13 +376,6 @@ fn range_start(function: &Expr) -> Option<usize> {
     start.slot().filter(|_| reads_only_frame && is_trailing)
 }
 
-impl Operation {
-    /// Whether it repeats each row for a series of times, as `HOP` does.
-    pub fn expands_times(&self) -> bool {
-        matches!(self, Self::Expand(calls) if calls.iter().any(|it| series_start(&it.0).is_some()))
-    }
-}
-
 /// Returns the first value of an ascending series of times, as `HOP` makes.
 fn series_start(call: &Expr) -> Option<&Expr> {
     let [start, _, step] = call.operands.as_slice() else {

@@ -107,13 +107,6 @@ impl Frontier {
         terms.map(|term| Self(vec![term.clone()]))
     }
 
-    /// Whether it moves in steps, as the bounds of windows do.
-    pub fn is_rounded(&self) -> bool {
-        self.0
-            .iter()
-            .all(|term| term.transforms.iter().any(Transform::rounds))
-    }
-
     pub(super) fn least(mut self, other: &Self) -> Option<Self> {
         for term in &other.0 {
             if !self.0.contains(term) {
@@ -144,15 +137,6 @@ impl Frontier {
 }
 
 impl Transform {
-    fn rounds(&self) -> bool {
-        match self {
-            Self::Truncate(_) => true,
-            Self::Cast(function) => function.0.kind == Type::Date,
-            Self::Zoned(function) => function.function_name() == Some("date_trunc"),
-            Self::Shift { .. } | Self::Add(_) | Self::Undo(_) => false,
-        }
-    }
-
     /// Returns the least and the most microseconds that it adds, if it does nothing else.
     fn shift(&self) -> Option<(i64, i64)> {
         match self {

@@ -7,7 +7,10 @@ use super::{
     Command,
     settings::{COLLECT_LIMITS, REOPENS_SESSIONS},
 };
-use crate::catalog::relation::{Relation, ViewQuery};
+use crate::{
+    catalog::relation::{Relation, ViewQuery},
+    options::statements::REMOVED_LATE_AFTER,
+};
 use std::collections::BTreeMap;
 
 const HAS_COLLECT_LIMITS: &str = "mainstem.collect.limits";
@@ -118,8 +121,23 @@ pub(super) fn add_to_settings(
     }
 }
 
+/// Takes from a stored relation the options that no statement has any more.
+fn drop_removed_options(relation: &mut Relation) {
+    let drop_from = |query: &mut ViewQuery| {
+        let options = &mut query.options;
+        options.retain(|(name, _)| !name.eq_ignore_ascii_case(REMOVED_LATE_AFTER));
+    };
+
+    drop_from(&mut relation.query);
+    let generations = relation.generations_mut();
+    if let Some(replacement) = generations.and_then(|it| it.replacement.as_mut()) {
+        drop_from(&mut replacement.query);
+    }
+}
+
 /// Adds the old defaults to the options of a relation that a command stores.
 pub(super) fn add_to_options(command: &Command, relation: &mut Relation) {
+    drop_removed_options(relation);
     for default in OLD_DEFAULTS.iter().filter(|it| it.applies_to(command)) {
         default.add_to_relation(relation);
     }

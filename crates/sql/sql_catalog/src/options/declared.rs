@@ -227,9 +227,6 @@ options! {
         "lookup_timeout", default "unlimited";
     /// A limit on the keys and values in the state, which is divided among the workers.
     MAX_STATE_BYTES: Number = Number(1..=i64::MAX), "max_state_bytes";
-    /// Whether a row is late once the watermark has passed its time, or the end of its window.
-    LATE_AFTER: Choice<bool> = Choice::of(&[("watermark", false), ("window", true)]),
-        "late_after", default "watermark";
 }
 
 // Sinks into Kafka. Other sinks of a query have some of them too.

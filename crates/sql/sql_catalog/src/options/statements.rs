@@ -50,19 +50,19 @@ statements! {
     VIEW: View = [
         VIEW_TOPIC, VIEW_WORKERS, REPLICAS, VIEW_FORMAT, VIEW_KEY_FORMAT, VIEW_VALUE_FORMAT,
         VIEW_ON_ERROR, DEAD_LETTER_TOPIC, SKIP_RECORDS, HISTORY, KEEP_HISTORY, FAMILY,
-        RETENTION, CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, LATE_AFTER,
+        RETENTION, CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES,
     ];
     KAFKA_SINK: KafkaSink = [
         SINK_TOPIC, SINK_PARTITIONS, REPLICAS, SINK_FORMAT, SINK_KEY, SINK_KEY_FORMAT,
         SINK_TIMESTAMP, SINK_HEADERS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
-        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, LATE_AFTER, SINK_TOMBSTONES,
+        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, SINK_TOMBSTONES,
         SINK_SCHEMA, SINK_SCHEMA_VERSION, SINK_SCHEMA_MESSAGE, SINK_KEY_SCHEMA,
         SINK_KEY_SCHEMA_VERSION, SINK_KEY_SCHEMA_MESSAGE, ON_CASCADE,
     ];
     /// What any other sink of a query has for its unlisted view, beside the options of its connector.
     SINK_QUERY: KafkaSink = [
         SINK_PARTITIONS, REPLICAS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
-        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, LATE_AFTER, ON_CASCADE,
+        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, ON_CASCADE,
     ];
     JDBC_SINK: ConnectorSink = [URL, USER, PASSWORD, SCHEMA, SCHEMAS, TRIGGERS, NEW_COLUMNS];
     ICEBERG_SINK: ConnectorSink = [WAREHOUSE, URL, CATALOG, NAMESPACE];
@@ -75,6 +75,9 @@ statements! {
     FIREBASE_SINK: ConnectorSink = [URL, CREDENTIALS];
     SNOWFLAKE_SINK: ConnectorSink = [URL, USER, PRIVATE_KEY, DATABASE, SCHEMA, ROLE];
 }
+
+/// An option of views and sinks up to release 0.5.0.
+pub(crate) const REMOVED_LATE_AFTER: &str = "late_after";
 
 /// Every sink with a connector has these after its own.
 pub(super) const DELIVERY_OPTIONS: &[&Declaration] = &[
@@ -113,6 +116,10 @@ impl Statement {
     pub fn unknown(&self, name: &str) -> Error {
         let names = Vec::from_iter(self.options().map(|it| with_alias(it.name, it.alias)));
         let (message, hint) = match self.kind {
+            _ if self.is_same_name(REMOVED_LATE_AFTER, name) => (
+                format!("the option {REMOVED_LATE_AFTER} was removed"),
+                "Leave it out. A row always counts while its window is open.".to_owned(),
+            ),
             StatementKind::Source => (
                 format!("unrecognized parameter \"{name}\""),
                 format!("This source has: {}.", names.join(", ")),

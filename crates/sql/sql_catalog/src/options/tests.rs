@@ -25,14 +25,15 @@ const STORED: &[(Statement, &str, &str)] = &[
     (VIEW, "clock_interval=1month", "invalid value for clock_interval: 1month; Give an interval from 0 to 100000 days, without months or years."),
     (VIEW, "Worker=1", "unrecognized parameter \"worker\"; A materialized view has kafka_topic (or topic), \
         partitions (or workers), replicas, format, key_format, value_format, on_error, dead_letter_topic, skip_records, \
-        history, keep_history, family, retention, clock_interval, lookup_timeout, max_state_bytes and late_after."),
+        history, keep_history, family, retention, clock_interval, lookup_timeout and max_state_bytes."),
+    (VIEW, "late_after=window", "the option late_after was removed; Leave it out. A row always counts while its window is open."),
     (KAFKA_SINK, "kafka_topic=t partitions=100 workers=2", "topic=t partitions=100 workers=2"),
     (KAFKA_SINK, "topic=t kafka_topic=u", r#"parameters "topic" and "kafka_topic" are two names of the same option; Remove one of them."#),
     (KAFKA_SINK, "format=json_sr", r#"invalid value for parameter "format": json_sr; The values are: json, avro, text, protobuf, original."#),
     (KAFKA_SINK, "format=json_schema", r#"invalid value for parameter "format": json_schema; The values are: json, avro, text, protobuf, original."#),
     (KAFKA_SINK, "TOPIC=t", "there is no option TOPIC; A sink INTO KAFKA has topic (or kafka_topic), partitions, \
         replicas, format, key, key_format, timestamp, headers, envelope, workers, on_error, dead_letter_topic, \
-        clock_interval, lookup_timeout, max_state_bytes, accept_loss, late_after, tombstones, schema, schema_version, \
+        clock_interval, lookup_timeout, max_state_bytes, accept_loss, tombstones, schema, schema_version, \
         schema_message, key_schema, key_schema_version, key_schema_message and on_cascade."),
     (KAFKA_SINK, "start=latest", "there is no option start; A sink starts where its sources do. Create another \
         source of the same topic with start = 'latest' or a time, and read that."),

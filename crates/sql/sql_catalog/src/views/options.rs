@@ -42,8 +42,6 @@ pub struct ViewOptions {
     pub retention_ms: Option<i64>,
     /// How often `now()` changes where it is a value.
     pub clock_interval_micros: Option<i64>,
-    /// Whether a row before the watermark still counts while its window is open.
-    pub admits_rows_of_open_windows: bool,
     pub dead_letter_topic: Option<String>,
     /// If set, the topic gets the records of a sink.
     pub sink: Option<SinkOptions>,
@@ -70,7 +68,6 @@ impl Default for ViewOptions {
             max_state_bytes: None,
             retention_ms: None,
             clock_interval_micros: None,
-            admits_rows_of_open_windows: declared::LATE_AFTER.default_value(),
             dead_letter_topic: None,
             sink: None,
             connector: None,
@@ -165,7 +162,6 @@ impl ViewOptions {
             accepts_loss: given.get_or_default(&declared::ACCEPT_LOSS)?,
             max_state_bytes: given.get(&declared::MAX_STATE_BYTES)?,
             clock_interval_micros: given.get(&declared::CLOCK_INTERVAL)?,
-            admits_rows_of_open_windows: given.get_or_default(&declared::LATE_AFTER)?,
             dead_letter_topic: given.get(&declared::DEAD_LETTER_TOPIC)?,
             ..Self::default()
         })

@@ -40,7 +40,6 @@ impl ViewPlan {
         // Several workers would need barriers in between.
         let has_same_frame = (earlier.partitions(), self.partitions()) == (1, 1)
             && earlier.stages() == self.stages()
-            && earlier.0.admits_rows_of_open_windows == self.0.admits_rows_of_open_windows
             && all_pairs(earlier.sources(), self.sources(), |old, new| {
                 is_converted(old, new) || reads_like(old, new)
             });

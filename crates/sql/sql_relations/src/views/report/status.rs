@@ -123,12 +123,7 @@ impl ViewStatus {
     /// Returns a few words about the rows that it has left out as late, if there are any.
     pub fn late_rows_note(&self) -> Option<String> {
         let count = self.trends.late_rows;
-        let remedy = if self.trends.could_admit_late_rows {
-            " (late_after = 'window' counts those of open windows)"
-        } else {
-            ""
-        };
-        (count > 0).then(|| format!("late rows: {count}{remedy}"))
+        (count > 0).then(|| format!("late rows: {count}"))
     }
 
     /// Returns what to do about upserts whose keys have moved.

@@ -26,9 +26,6 @@ pub(crate) struct Trends {
     /// How long ago the last of those came.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_late_age_ms: Option<i64>,
-    /// Whether it has late rows, and `late_after = 'window'` could let such rows count.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub could_admit_late_rows: bool,
     /// The rows that were too far ahead to move a watermark.
     future_rows: i64,
     /// The events whose lookups have waited for a database for some seconds.
@@ -101,9 +98,6 @@ impl Trends {
             stalled_watermark: StalledWatermark::of(view, progress, now_ms),
             ..Self::default()
         };
-
-        trends.could_admit_late_rows =
-            trends.late_rows > 0 && view.plan.could_admit_rows_of_open_windows();
 
         for (position, (index, source, _)) in view.timed_sources().enumerate() {
             let reported = progress

@@ -289,18 +289,14 @@ impl Execution {
             }
         };
         let Plans {
-            fresh: mut plan,
-            mut for_stored_state,
+            fresh: plan,
+            for_stored_state,
         } = plans
             .map_err(|error| about_relation(error, view))
             .map_err(|error| {
                 with_watermark_hint(without_offset(&error), materialized_input.take())
             })?;
 
-        if view_options.admits_rows_of_open_windows {
-            plan = plan.admitting_rows_of_open_windows()?;
-            for_stored_state = None;
-        }
         if let Some(sink) = &view_options.sink {
             sink.check_use(&plan)?;
         }
