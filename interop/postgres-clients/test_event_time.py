@@ -306,7 +306,7 @@ def unpaid(name: str, within: str) -> str:
 
 
 def test_clock_limits_a_fast_producer(dev: Dev, declare: Declare) -> None:
-    for name, options in [("hasty", ""), ("limited", ", clock = 'limit'")]:
+    for name, options in [("hasty", ", clock = 'ignore'"), ("limited", "")]:
         declare(name, 1, options)
         create(dev, f"{name}_total", f"SELECT count(*) FROM {name}")
         create(dev, f"{name}_minutes", final_minutes(name))
@@ -316,9 +316,9 @@ def test_clock_limits_a_fast_producer(dev: Dev, declare: Declare) -> None:
         dev.query(f"FLUSH {name}_minutes")
 
     assert status(dev, "limited_minutes")["lateRows"] == 0
-    assert "clock = 'limit'" in dev.query("SHOW CREATE SOURCE limited")[0][-1]
+    assert "clock = 'ignore'" in dev.query("SHOW CREATE SOURCE hasty")[0][-1]
 
-    # By default, a script can close windows with a row from the future.
+    # With that option, a script can close windows with a row from the future.
     assert status(dev, "hasty_minutes")["lateRows"] == 1
     assert "watermark in the future for `hasty`" in doctor(dev)
     dev.query("DROP SOURCE hasty CASCADE")

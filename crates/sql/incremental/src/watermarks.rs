@@ -49,7 +49,7 @@ pub struct WatermarkRules {
     /// A row that is further ahead of its record's timestamp moves no time. Otherwise one wrong
     /// year would make all later rows late.
     pub max_ahead_micros: Option<i64>,
-    /// `None` leaves it to [`Self::with_default_clock`].
+    /// `None` is the default, [`ClockRule::Limit`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<ClockRule>,
 }
@@ -64,18 +64,6 @@ pub enum ClockRule {
     Limit,
     /// The same, and an idle partition follows the clock.
     Follow,
-}
-
-impl WatermarkRules {
-    /// Returns the rules for one view. The clock is a limit by default only where that can merely
-    /// save rows, because scripts close windows with rows from the future.
-    #[must_use]
-    pub fn with_default_clock(mut self, may_close_windows: bool) -> Self {
-        if !may_close_windows && self.max_ahead_micros.is_some() {
-            self.clock.get_or_insert(ClockRule::Limit);
-        }
-        self
-    }
 }
 
 /// A row of a source.
@@ -255,10 +243,10 @@ impl SourceClock {
         let max_ahead = rules.max_ahead_micros.filter(|_| row.written_ms >= 0);
         if time == i64::MAX || max_ahead.is_some_and(|max| ahead > max) {
             self.future_rows += 1;
-        } else if matches!(rules.clock, Some(ClockRule::Limit | ClockRule::Follow)) {
-            partition.move_within_clock(time, row);
-        } else {
+        } else if rules.clock == Some(ClockRule::Ignore) {
             partition.time = partition.time.max(Some(time));
+        } else {
+            partition.move_within_clock(time, row);
         }
     }
 
@@ -370,7 +358,7 @@ mod tests {
         lateness_micros: 10,
         idle_timeout_micros: Some(3_000_000),
         max_ahead_micros: Some(10_000),
-        clock: None,
+        clock: Some(ClockRule::Ignore),
     };
 
     fn admits(clock: &mut SourceClock, partition: i32, time: i64) -> bool {
@@ -438,7 +426,10 @@ mod tests {
 
     #[test]
     fn a_fast_producer_does_not_move_a_backlog_to_the_present() {
-        let rules = RULES.with_default_clock(false);
+        let rules = WatermarkRules {
+            clock: None,
+            ..RULES
+        };
         let mut clock = SourceClock::default();
         let mut read_epoch = |times_ms: &[i64], is_at_end| {
             for &written_ms in times_ms {

@@ -229,7 +229,7 @@ fn future_watermark(view: &Value) -> Option<Diagnosis> {
     Some(Diagnosis::new(
         if has_late_rows { Warning } else { Note },
         format!("has a watermark in the future for `{source}`, so rows of the present are late"),
-        "correct the producer's clock, and declare the source with `clock = 'limit'`",
+        "correct the producer's clock, and take `clock = 'ignore'` from the source",
     ))
 }
 

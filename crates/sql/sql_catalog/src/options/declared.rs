@@ -158,7 +158,7 @@ options! {
         ("limit", ClockRule::Limit),
         ("follow", ClockRule::Follow),
         ("ignore", ClockRule::Ignore),
-    ]), "clock";
+    ]), "clock", default "limit";
     /// The unit of a number since 1970 that is read as a timestamp.
     TIMESTAMP_UNIT: Choice<TimestampUnit> = Choice::of(&[
         ("seconds", TimestampUnit::Seconds),

@@ -21,16 +21,12 @@ const LATE_RETENTION_MS: i64 = 30 * 86_400_000;
 
 /// Must be called on the server's runtime.
 pub(crate) fn event_time_job(context: &ViewContext, view: &Definition) -> EventTimeJob {
-    // The readers of a view that passes its watermark on may close theirs.
-    let may_close_windows = view.plan.closes_windows()
-        || view.plan.holds_unmatched_rows()
-        || view.plan.watermarked_column().is_some();
     let sources = view.timed_sources().map(|(index, source, watermark)| {
         let late_topic = late_topic(context, view, index).into();
         (
             index,
             TimedSource {
-                rules: watermark.rules.with_default_clock(may_close_windows),
+                rules: watermark.rules,
                 has_schema_ids: source.format.is_registered(),
                 is_inherited: source.format == RecordFormat::TableRows,
                 late_topic,
