@@ -249,6 +249,17 @@ def test_only_an_idle_partition_is_left_behind(dev: Dev, declare: Declare) -> No
     assert status(dev, "idling_minutes")["lateRows"] == 1
 
 
+def test_a_stalled_producer_loses_no_row(dev: Dev, declare: Declare) -> None:
+    source = declare("stalling", 2)
+    create(dev, "stalling_minutes", final_minutes("stalling"))
+    source.write(events(10, partition=1) + events(10, 70))
+    dev.query("FLUSH stalling_minutes")
+
+    time.sleep(4)  # An empty partition would be idle by now.
+    source.write(events(20, 70, partition=1))
+    assert flushed(dev, "stalling_minutes") == [(at(60), 3)]
+
+
 def test_a_partition_is_idle_after_retention(dev: Dev, declare: Declare) -> None:
     source = declare("gaps", 2)
     source.write(events(1, partition=1))
@@ -264,9 +275,8 @@ def test_a_partition_is_idle_after_a_transaction(dev: Dev) -> None:
     dev.query("CREATE TABLE marks (k int PRIMARY KEY, ts text)")
     dev.query(f"INSERT INTO marks SELECT generate_series(1, 20), '{at(1)}'")
     create(dev, "marked", "TABLE marks", 2)
-    dev.query(
-        "CREATE SOURCE commits (ts timestamptz, WATERMARK FOR ts AS ts) FROM KAFKA (topic = marked)"
-    )
+    dev.query("""CREATE SOURCE commits (ts timestamptz, WATERMARK FOR ts AS ts)
+        FROM KAFKA (topic = marked, idle_timeout = '3 seconds')""")
     create(dev, "committed_minutes", final_minutes("commits"))
 
     dev.query(f"INSERT INTO marks VALUES (0, '{at(60)}')")
@@ -542,7 +552,7 @@ def test_growth_is_announced(dev: Dev, query: str, remedy: str | None) -> None:
 
 
 def test_the_backlog_of_persistent_queries_makes_no_row_late(dev: Dev, declare: Declare) -> None:
-    source = declare("merged", 2)
+    source = declare("merged", 2, ", idle_timeout = '3 seconds'")
     for name in ["merged_in", "fast", "slow"]:
         topic = name.removesuffix("_in")
         dev.query(f"""CREATE STREAM {name} (k INT, ts STRING)

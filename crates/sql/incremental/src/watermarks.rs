@@ -26,6 +26,12 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// By default, a partition without recent rows is idle after this time.
+pub const EMPTY_IDLE_TIMEOUT_MICROS: i64 = 3_000_000;
+
+/// By default, a partition with recent rows is idle after the time for which Java's producer retries.
+const ACTIVE_IDLE_TIMEOUT_MICROS: i64 = 120_000_000;
+
 /// A source that follows the clock takes at most one step in this time, because each costs an epoch.
 const MIN_FOLLOW_INTERVAL_MS: i64 = 1000;
 
@@ -46,6 +52,10 @@ pub struct WatermarkRules {
     pub lateness_micros: i64,
     /// How long a quiet partition holds the watermark. `None` is for ever.
     pub idle_timeout_micros: Option<i64>,
+    /// Whether the statement has written [`EMPTY_IDLE_TIMEOUT_MICROS`] as that timeout. Otherwise
+    /// this value stands for the default, which is longer for a partition with recent rows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_written_short_timeout: bool,
     /// A row that is further ahead of its record's timestamp moves no time. Otherwise one wrong
     /// year would make all later rows late.
     pub max_ahead_micros: Option<i64>,
@@ -64,6 +74,14 @@ pub enum ClockRule {
     Limit,
     /// The same, and an idle partition follows the clock.
     Follow,
+}
+
+impl WatermarkRules {
+    /// Whether its statement gives no `idle_timeout`.
+    pub fn has_default_idle_timeout(&self) -> bool {
+        self.idle_timeout_micros == Some(EMPTY_IDLE_TIMEOUT_MICROS)
+            && !self.has_written_short_timeout
+    }
 }
 
 /// A row of a source.
@@ -148,6 +166,9 @@ pub enum Holder {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct PartitionClock {
     time: Option<i64>,
+    /// Whether it has had a row since it was last idle. Its producer may then only be stalled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_recent_rows: bool,
     /// An outage may have stopped the producers too, so the wait begins anew after a restart.
     #[serde(skip)]
     quiet: Option<Quiet>,
@@ -162,6 +183,7 @@ struct PartitionClock {
 impl PartitionClock {
     fn wake(&mut self) {
         self.quiet = None;
+        self.has_recent_rows = true;
     }
 
     fn move_within_clock(&mut self, mut time: i64, row: Arrival) {
@@ -258,6 +280,7 @@ impl SourceClock {
             && is_at_end
         {
             partition.time = partition.time.max(quiet.then_passes);
+            partition.has_recent_rows = false;
         }
 
         TimeSpread {
@@ -334,8 +357,13 @@ impl SourceClock {
             .values_mut()
             .filter(|it| follows_clock || it.time < target)
         {
+            let wait_ms = if partition.has_recent_rows && rules.has_default_idle_timeout() {
+                ACTIVE_IDLE_TIMEOUT_MICROS / 1000
+            } else {
+                timeout_ms
+            };
             partition.quiet.get_or_insert(Quiet {
-                idle_at_ms: now_ms.saturating_add(timeout_ms),
+                idle_at_ms: now_ms.saturating_add(wait_ms),
                 then_passes: target,
             });
         }
@@ -356,7 +384,8 @@ mod tests {
 
     const RULES: WatermarkRules = WatermarkRules {
         lateness_micros: 10,
-        idle_timeout_micros: Some(3_000_000),
+        idle_timeout_micros: Some(EMPTY_IDLE_TIMEOUT_MICROS),
+        has_written_short_timeout: false,
         max_ahead_micros: Some(10_000),
         clock: Some(ClockRule::Ignore),
     };
@@ -404,6 +433,21 @@ mod tests {
         assert_eq!(end_epoch(&mut clock, true, 3000), Some(90));
         assert_eq!(end_epoch(&mut clock, true, 6000), Some(190));
         assert_eq!(clock.next_due_ms(), None);
+    }
+
+    #[test]
+    fn a_stalled_producer_holds_the_watermark_for_two_minutes() {
+        let mut clock = SourceClock::default();
+        assert!(admits(&mut clock, 0, 500));
+        assert!(admits(&mut clock, 1, 100));
+        assert_eq!(end_epoch(&mut clock, true, 0), Some(90));
+        assert_eq!(end_epoch(&mut clock, true, 119_999), Some(90));
+        assert_eq!(end_epoch(&mut clock, true, 120_000), Some(490));
+
+        // It stays idle until its next row.
+        assert!(admits(&mut clock, 0, 600));
+        assert_eq!(end_epoch(&mut clock, true, 121_000), Some(490));
+        assert_eq!(end_epoch(&mut clock, true, 124_000), Some(590));
     }
 
     #[test]

@@ -147,9 +147,9 @@ options! {
         "new_fields", default "ignore";
     /// Whether a bad record fails the materialized views and the sinks of upserts that read it.
     SOURCE_ON_ERROR: Choice<bool> = SKIPS_ERRORS, "on_error", default "fail";
-    // The default is that of the watermarks of Streams.
-    /// How long a partition without records holds the watermark back.
-    IDLE_TIMEOUT: Limit<Interval> = Limit(Interval), "idle_timeout", default "3 seconds";
+    /// How long a partition without records holds the watermark back. The default is 2 minutes, or 3
+    /// seconds if the partition has had no row since it was last idle.
+    IDLE_TIMEOUT: Limit<Interval> = Limit(Interval), "idle_timeout";
     // A local time without a zone can be 14 hours ahead.
     /// A row whose time is further ahead of its record's timestamp does not move the watermark.
     MAX_AHEAD: Limit<Interval> = Limit(Interval), "max_ahead", default "1 day";

@@ -78,15 +78,13 @@ fn watermark_options(source: &TopicSource) -> Vec<PlainOption> {
         return Vec::new();
     };
 
+    let text_of = |micros: Option<i64>| micros.map_or_else(|| UNLIMITED.to_owned(), interval_text);
     let mut options = Vec::new();
-    for (option, micros) in [
-        (declared::IDLE_TIMEOUT, rules.idle_timeout_micros),
-        (declared::MAX_AHEAD, rules.max_ahead_micros),
-    ] {
-        if micros != option.default_value() {
-            let text = micros.map_or_else(|| UNLIMITED.to_owned(), interval_text);
-            options.push((option.name, text));
-        }
+    if !rules.has_default_idle_timeout() {
+        options.push((declared::IDLE_TIMEOUT.name, text_of(rules.idle_timeout_micros)));
+    }
+    if rules.max_ahead_micros != declared::MAX_AHEAD.default_value() {
+        options.push((declared::MAX_AHEAD.name, text_of(rules.max_ahead_micros)));
     }
     options.extend(rules.clock.map(|it| chosen(&declared::CLOCK, &it)));
     options

@@ -10,7 +10,7 @@ use crate::{
         values::{Given, Interval, Limit, ValueType},
     },
 };
-use incremental::{ClockRule, WatermarkRules};
+use incremental::{ClockRule, EMPTY_IDLE_TIMEOUT_MICROS, WatermarkRules};
 use query::{
     Error, Result, SqlState, Type,
     definition::{CreateSource, SourceSystem, WatermarkDefinition},
@@ -271,10 +271,13 @@ fn watermark(
                 "{name} needs a WATERMARK FOR among the columns"
             )));
         }
-        options.get_or_default(option)
+        options.get(option)
     };
-    let idle_timeout_micros = limit(&declared::IDLE_TIMEOUT)?;
-    let max_ahead_micros = limit(&declared::MAX_AHEAD)?;
+    let short_timeout = Some(EMPTY_IDLE_TIMEOUT_MICROS);
+    let written_timeout = limit(&declared::IDLE_TIMEOUT)?;
+    let idle_timeout_micros = written_timeout.unwrap_or(short_timeout);
+    let max_ahead_micros =
+        limit(&declared::MAX_AHEAD)?.unwrap_or_else(|| declared::MAX_AHEAD.default_value());
 
     let clock = options.get(&declared::CLOCK)?;
     if clock.is_some() && definition.is_none() {
@@ -295,6 +298,7 @@ fn watermark(
         rules: WatermarkRules {
             lateness_micros: Interval.read(Given::plain("the watermark", lateness))?,
             idle_timeout_micros,
+            has_written_short_timeout: written_timeout == Some(short_timeout),
             max_ahead_micros,
             clock,
         },

@@ -30,6 +30,7 @@ pub(crate) fn source_over(topic: &str, plan: &ViewPlan) -> DeclaredSource {
         rules: WatermarkRules {
             lateness_micros: 0,
             idle_timeout_micros: None,
+            has_written_short_timeout: false,
             max_ahead_micros: None,
             clock: None,
         },
