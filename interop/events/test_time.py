@@ -124,7 +124,9 @@ def test_a_row_is_late_only_after_its_window(dev):
 
 def test_a_total_without_windows_has_every_row(dev):
     source(dev, "beats")
-    dev.query("CREATE MATERIALIZED VIEW all_beats AS SELECT count(*), count(at) AS timed FROM beats")
+    dev.query(
+        "CREATE MATERIALIZED VIEW all_beats AS SELECT count(*), count(at) AS timed FROM beats"
+    )
     send(dev, "beats", [("a", 9000), ("a", 1)])
     dev.produce("beats", ['{"who": "a"}'])
 

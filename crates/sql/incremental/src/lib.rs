@@ -67,7 +67,8 @@ pub use source_filter::SourceFilter;
 pub use subtask::{KeptRows, Subtask};
 pub use ticks::{TickMessage, Ticks};
 pub use watermarks::{
-    Arrival, ClockRule, EMPTY_IDLE_TIMEOUT_MICROS, Holder, SourceClock, TimeSpread, WatermarkRules, Watermarks,
+    Arrival, ClockRule, EMPTY_IDLE_TIMEOUT_MICROS, Holder, SourceClock, TimeSpread, WatermarkRules,
+    Watermarks,
 };
 
 #[cfg(test)]

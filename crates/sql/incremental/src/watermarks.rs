@@ -240,9 +240,9 @@ impl SourceClock {
         mut is_excused: impl FnMut(i64, i64) -> bool,
     ) -> bool {
         let limit = self.limit(row.partition, rules);
-        let is_on_time = row.time_micros.is_some_and(|time| {
-            limit.is_none_or(|limit| time >= limit || is_excused(time, limit))
-        });
+        let is_on_time = row
+            .time_micros
+            .is_some_and(|time| limit.is_none_or(|limit| time >= limit || is_excused(time, limit)));
 
         if is_on_time {
             self.note(row, rules);

@@ -81,7 +81,10 @@ fn watermark_options(source: &TopicSource) -> Vec<PlainOption> {
     let text_of = |micros: Option<i64>| micros.map_or_else(|| UNLIMITED.to_owned(), interval_text);
     let mut options = Vec::new();
     if !rules.has_default_idle_timeout() {
-        options.push((declared::IDLE_TIMEOUT.name, text_of(rules.idle_timeout_micros)));
+        options.push((
+            declared::IDLE_TIMEOUT.name,
+            text_of(rules.idle_timeout_micros),
+        ));
     }
     if rules.max_ahead_micros != declared::MAX_AHEAD.default_value() {
         options.push((declared::MAX_AHEAD.name, text_of(rules.max_ahead_micros)));
