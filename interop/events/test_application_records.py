@@ -317,6 +317,12 @@ def test_an_outage_of_the_registry_rejects_no_record(dev, start_sql_server):
     send_orders(topics, "signups", JsonSchema(dev.addresses["registry"]), range(2))
     until(lambda: "schema registry" in topics.server.query("SHOW SINK welcomed")[0][4])
 
+    # An outage says nothing about the records, and chooses no format.
+    topics.create("unseen", 1)
+    send_orders(topics, "unseen", Avro(dev.addresses["registry"]), range(2))
+    with pytest.raises(psycopg.Error, match="(?s)schema registry.*Repeat the statement later"):
+        topics.run("CREATE SOURCE unseen (customer bigint) FROM KAFKA")
+
     is_back.set()
     assert len(until(lambda: topics.output("welcomed"), ignoring=(psycopg.Error,))) == 2
     assert topics.schema_ids("welcomed-value") == topics.schema_ids("signups-value")

@@ -1,5 +1,6 @@
 //! Finds the formats that a source with a list of columns leaves out.
 use super::Editor;
+use postgres_wire::codes;
 use query::{
     Result,
     definition::{CreateSource, OptionValue, SourceSystem},
@@ -67,9 +68,16 @@ impl Editor<'_> {
         if !self.scope.execution.rejects_sample(source)? {
             return Ok(None);
         }
-        // A declaration needs no schema, so an outage of the registry must not refuse it.
-        let Ok(shape) = self.sampled_shape(&source.topic) else {
-            return Ok(None);
+        // A source keeps its formats, so an outage must not choose them.
+        let shape = match self.sampled_shape(&source.topic) {
+            Ok(shape) => shape,
+            Err(outage) if outage.code() == codes::SYSTEM_ERROR => {
+                return Err(outage.with_hint(
+                    "Repeat the statement later. Or give the options format and key_format, so \
+                     that it need not look them up.",
+                ));
+            }
+            Err(_) => return Ok(None),
         };
 
         // Bytes do not tell a number of Java's serializers for certain, so a warning names that format.
