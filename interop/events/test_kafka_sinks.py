@@ -398,15 +398,17 @@ def test_an_unreadable_record_withholds_all_totals_until_its_source_skips_it(cli
     assert published() == [[10, 15, 20], [10, 15, 20]]
 
 
-def test_no_window_closes_without_an_unreadable_record(clicks):
+@pytest.mark.parametrize("ms", ["slow", 0], ids=["unreadable", "failing"])
+def test_no_window_closes_without_a_bad_record(clicks, ms):
     def has_gone_on():
         with suppress(psycopg.Error):
             return clicks.output()
 
     clicks.sink(
-        "SELECT window_start, sum(ms) FROM TUMBLE({0}, at, INTERVAL '1 minute') GROUP BY 1" + CLOSE
+        "SELECT window_start, sum(25 / ms) FROM TUMBLE({0}, at, INTERVAL '1 minute') GROUP BY 1"
+        + CLOSE
     )
-    clicks.send(json.dumps({"ms": "slow", "at": time_text(0)}), partition=0)
+    clicks.send(json.dumps({"ms": ms, "at": time_text(0)}), partition=0)
     clicks.send(json.dumps({"ms": 5, "at": time_text(0)}), partition=0)
     clicks.close_windows()
     with pytest.raises(psycopg.Error, match="a window would lack it"):

@@ -38,6 +38,11 @@ pub(crate) enum Error {
         offset: i64,
     },
     #[error(
+        "{message}, in the record {record}, and a window would lack its row; correct the query, or \
+         go on without it with ALTER SOURCE ... SKIP BAD RECORDS"
+    )]
+    FailingRowOfWindow { message: String, record: String },
+    #[error(
         "{rejection}; its dead letter cannot be written until the settings of that topic change"
     )]
     RefusedDeadLetter {

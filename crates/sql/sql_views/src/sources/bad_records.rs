@@ -108,7 +108,7 @@ impl Sources {
 
     /// A sink of closed windows has no result that it could withhold, and can take no event back.
     /// It is started again from time to time.
-    fn must_stop_before(&self, records: &BadRecords) -> bool {
+    pub(super) fn must_stop_before(&self, records: &BadRecords) -> bool {
         let job = &self.job;
         let may_stop = job
             .sink()

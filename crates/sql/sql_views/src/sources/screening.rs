@@ -1,10 +1,11 @@
 //! Lets the error of a stream's row name its record, so that a person can look at it and skip it.
 use super::{Place, Sources};
 use crate::{
-    error::Result,
+    error::{Error, Result},
     exchange::Exchange,
     job::ViewJob,
     rejections::{FailedStep, Rejection},
+    report::BadRecords,
     results::{Failure, FailureOrigin, failure_change, record_key},
 };
 use incremental::Screen;
@@ -31,6 +32,7 @@ impl Sources {
         let Some(screen) = &mut self.screens[place.source] else {
             return Ok(Some(row));
         };
+        let is_silent = exchange.outbox.is_silent;
         let mut reject = |error: &query::Error| {
             exchange.outbox.reject(&Rejection::of_record(
                 FailedStep::Computing,
@@ -43,6 +45,9 @@ impl Sources {
                 Ok(row) => return Ok(row),
                 Err(error) => error,
             };
+            if !is_silent {
+                self.check_windows_stay_whole(&error, place)?;
+            }
             reject(&error)?;
             if self.job.withholds_results() {
                 self.report_to_publisher(&error, place, exchange);
@@ -72,6 +77,25 @@ impl Sources {
         };
         exchange.add_result(&failure_change(&record_key(&record), Some(&failure)));
         Ok(None)
+    }
+
+    /// Stops a sink of closed windows before a record whose row has failed, unless that is skipped.
+    fn check_windows_stay_whole(&self, error: &query::Error, place: Place<'_>) -> Result<()> {
+        let records = BadRecords {
+            source: place.source,
+            partition: place.partition,
+            last_offset: place.record.offset,
+            count: 1,
+        };
+        if !self.must_stop_before(&records) {
+            return Ok(());
+        }
+
+        let topic = &self.job.sources[place.source].topic;
+        Err(Error::FailingRowOfWindow {
+            message: error.message().to_owned(),
+            record: format!("{topic}-{}@{}", place.partition, place.record.offset),
+        })
     }
 
     /// Counts a record that the upserts of a sink lack, and names the last one.
