@@ -43,6 +43,11 @@ pub(crate) enum Error {
     )]
     FailingRowOfWindow { message: String, record: String },
     #[error(
+        "the keys of its events would show a column that its query leaves out; replace it with one \
+         that has the option key, or that selects that column"
+    )]
+    HiddenKey,
+    #[error(
         "{rejection}; its dead letter cannot be written until the settings of that topic change"
     )]
     RefusedDeadLetter {

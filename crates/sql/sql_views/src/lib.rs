@@ -110,7 +110,7 @@ pub use report::{BadRecords, Report};
 pub use retry::{Retried, Retrier};
 pub use settling::{SettledTime, SourceWriters};
 pub use sink::{
-    InheritedParts, PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob, ValueSource,
+    InheritedKey, InheritedParts, PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob, ValueSource,
     WriteError,
 };
 

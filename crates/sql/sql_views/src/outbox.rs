@@ -22,12 +22,17 @@ use super::{
     origin::{Origin, Place},
     rejections::{FailedStep, RejectedEntry, Rejection},
     report::Report,
-    sink::{PassedSchema, ProvideSchema, RowWriter, ValueSource, WriteError},
+    sink::{InheritedKey, PassedSchema, ProvideSchema, RowWriter, ValueSource, WriteError},
 };
 use bytes::Bytes;
 use query::{SqlState, Type, Value, Zone};
 use schema::{KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
-use std::{collections::HashSet, mem::take, ops::Range, sync::Arc};
+use std::{
+    collections::HashSet,
+    mem::take,
+    ops::Range,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 use streams::{Headers, OutputRecord, Partitioning, WorkerContext};
 
 type WriteResult<T> = std::result::Result<T, WriteError>;
@@ -241,10 +246,7 @@ impl Outbox {
         let topic = &self.job.topic;
         self.batch.events.drain(..).map(move |event| OutputRecord {
             topic: Arc::clone(topic),
-            partition: match event.key {
-                Some(_) => Partitioning::ByKey,
-                None => Partitioning::To(event.keyless_partition),
-            },
+            partition: event.partition,
             timestamp: event.timestamp,
             key: event.key.map(|part| part.into_bytes(&buffer)),
             value: event.value.map(|part| part.into_bytes(&buffer)),
@@ -332,7 +334,7 @@ impl Part {
 struct Event {
     key: Option<Part>,
     value: Option<Part>,
-    keyless_partition: i32,
+    partition: Partitioning,
     timestamp: i64,
     headers: Headers,
 }
@@ -370,11 +372,26 @@ impl Batch {
             (None, None) => Headers::default(),
         };
 
+        let inherits_key = match parts.key {
+            _ if sink.key.is_some() => false,
+            InheritedKey::Kept => true,
+            InheritedKey::Dropped => false,
+            InheritedKey::Undecided if !job.is_upgrade_confirmed.load(Relaxed) => true,
+            // A generation that is being replaced must get to the end of its epoch.
+            InheritedKey::Undecided if sink.is_draining => false,
+            InheritedKey::Undecided => return Err(WriteError::Host(Error::HiddenKey.into())),
+        };
         let key = match &sink.key {
             Some(writer) => self.write(&**writer, row)?,
-            None if parts.has_key => record.and_then(|it| self.pass(it.key.as_ref())),
+            None if inherits_key => record.and_then(|it| self.pass(it.key.as_ref())),
             None => None,
         };
+        let partition = if key.is_none() || (inherits_key && sink.keeps_partitions) {
+            Partitioning::To(place.map_or(0, |it| it.partition % sink.partitions))
+        } else {
+            Partitioning::ByKey
+        };
+
         let is_tombstone = sink.passes_tombstones && record.is_some_and(|it| it.value.is_none());
         let value = match &*sink.value {
             ValueSource::Rows(_) if is_tombstone => None,
@@ -393,7 +410,7 @@ impl Batch {
             let inherited = |is_passed: bool| record.filter(|_| is_passed).map(|it| &it.headers);
             with_valid_schema_ids(
                 headers,
-                inherited(sink.key.is_none() && parts.has_key),
+                inherited(inherits_key),
                 inherited(sink.passes_values()),
             )
         };
@@ -414,7 +431,7 @@ impl Batch {
         self.events.push(Event {
             key,
             value,
-            keyless_partition: place.map_or(0, |it| it.partition % sink.partitions),
+            partition,
             timestamp,
             headers,
         });

@@ -24,6 +24,8 @@ pub struct SinkJob {
     pub inherited_parts: Vec<InheritedParts>,
     /// The number of the topic's partitions.
     pub partitions: i32,
+    /// Whether an event that keeps its record's key also keeps its partition.
+    pub keeps_partitions: bool,
     /// The number of partitions over which upserts are spread, unless they follow the topic.
     pub upsert_partitions: Option<usize>,
     /// Where it takes over from an earlier generation, for each source that causes events.
@@ -39,10 +41,23 @@ pub struct SinkJob {
 /// The parts of a record that its events keep, unless the sink writes others.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct InheritedParts {
-    /// Whether they keep its key.
-    pub has_key: bool,
+    /// What becomes of its key.
+    pub key: InheritedKey,
     /// Whether they keep its headers.
     pub has_headers: bool,
+}
+
+/// What becomes of a record's key in a sink that writes none of its own.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum InheritedKey {
+    /// The events have no key.
+    #[default]
+    Dropped,
+    /// They have that of the record.
+    Kept,
+    /// It shows a column that the query leaves out, but consumers have got it so far. It passes
+    /// until the upgrade is confirmed, and then stops the sink.
+    Undecided,
 }
 
 /// Where the values of a sink come from.

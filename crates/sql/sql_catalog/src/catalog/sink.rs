@@ -9,6 +9,7 @@ use super::{
     source::RecordFormat,
     waiting_sinks::AwaitedInput,
 };
+use incremental::ViewPlan;
 use postgres_wire::table_oid;
 use query::definition::Name;
 use serde::{Deserialize, Serialize};
@@ -47,6 +48,14 @@ pub struct SinkOutput {
     pub layout: RecordLayout,
     /// Whether an event keeps the key and the headers of its record, which no grant opens.
     pub inherits_parts: bool,
+    /// Whether its events go out without a key that has a column which the query leaves out. A sink
+    /// of release 0.5.0 lacks this, and its consumers may rely on that key.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drops_hidden_keys: bool,
+    /// Whether an event with its record's key also keeps that record's partition. Otherwise Kafka's
+    /// hash chooses one, as release 0.5.0 always does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_partitions: bool,
     /// The number of partitions that the topic had at first.
     pub partitions: i32,
     /// Upserts stay in so many partitions when their topic gains more, so that a key never moves.
@@ -158,6 +167,31 @@ impl Definition {
         };
         key.iter().any(|it| !self.plan.selects(source, *it))
     }
+
+    /// Whether some of its events lack a key only because their query leaves a column out.
+    pub fn has_hidden_keys(&self) -> bool {
+        let inherits_keys = |it: &SinkOutput| it.inherits_parts && it.layout.key.is_empty();
+        // The result of a window has no record, and so never had a key.
+        let has_records = |source| self.plan.is_stateless() || self.plan.takes_origins(source);
+
+        self.output().is_some_and(inherits_keys)
+            && event_sources(&self.plan, &self.sources)
+                .any(|(index, _)| has_records(index) && self.hides_key_of(index))
+    }
+
+    /// Whether it has sent such keys under an earlier release, and nobody has chosen others since.
+    pub fn needs_key_choice(&self) -> bool {
+        self.output().is_some_and(|it| !it.drops_hidden_keys) && self.has_hidden_keys()
+    }
+}
+
+/// Returns the sources whose records become a sink's events, each with its index.
+pub fn event_sources<'a>(
+    plan: &'a ViewPlan,
+    sources: &'a [ViewSource],
+) -> impl Iterator<Item = (usize, &'a ViewSource)> {
+    let all = sources.iter().enumerate();
+    all.filter(|(index, it)| it.is_append_only() && plan.is_driven_by(*index))
 }
 
 impl Relation {

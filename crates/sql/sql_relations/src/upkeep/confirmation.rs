@@ -6,7 +6,7 @@
 use super::{job::Job, problems::Problem};
 use crate::running::Relations;
 use query::Result;
-use sql_catalog::catalog::relation::Relation;
+use sql_catalog::catalog::{definition::Definition, relation::Relation};
 
 const INTERVAL_MS: i64 = 5000;
 
@@ -29,6 +29,9 @@ impl Job for Confirmation {
         for view in engine.objects().relations.values() {
             if Box::pin(publishes_partial_result(relations, view)).await {
                 notes.push(withholding_note(view));
+            }
+            if view.definition().is_some_and(Definition::needs_key_choice) {
+                notes.push(hidden_key_note(view));
             }
         }
         Ok(notes)
@@ -55,5 +58,15 @@ fn withholding_note(view: &Relation) -> Problem {
     Problem {
         is_note: true,
         ..Problem::of(view, what.to_owned(), next_step)
+    }
+}
+
+fn hidden_key_note(sink: &Relation) -> Problem {
+    let what = "sends keys with a column that its query leaves out; once the upgrade is confirmed, \
+                it stops at its next event";
+    let next_step = "replace it with one that has the option `key`, or that selects that column";
+    Problem {
+        is_note: true,
+        ..Problem::of(sink, what.to_owned(), next_step)
     }
 }

@@ -4,6 +4,7 @@
 //! answers its questions, and carries out its way.
 mod compaction;
 pub mod dry_run;
+mod event_keys;
 mod events;
 mod graft_check;
 mod kept_generation;
@@ -75,7 +76,9 @@ impl<'a> ViewCreator<'a> {
             let extents = Box::pin(self.extents(&new)).await?;
             Box::pin(self.provide_dead_letter_topic(&new)).await?;
             if new.plan.emits() {
-                let view = Box::pin(self.define_events(new, extents, &mut warnings)).await?;
+                let keys = Box::pin(self.key_choices(&new, &extents)).await?;
+                let mut view = Box::pin(self.define_events(new, extents, &mut warnings)).await?;
+                keys.apply_to(&mut view);
                 return Ok((view, warnings));
             }
 
@@ -455,6 +458,8 @@ fn kind_of(new: &NewView, result_log_id: String, partitions: i32) -> Result<Defi
         layout: sink.layout(new.plan.columns())?,
         // While it runs, this makes it need its owner's right to read the whole records.
         inherits_parts: new.inherits_parts || sink.passes_records(),
+        drops_hidden_keys: false,
+        keeps_partitions: false,
         partitions,
         upsert_partitions: None,
         retention_ms: None,

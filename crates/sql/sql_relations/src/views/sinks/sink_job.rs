@@ -15,7 +15,7 @@ use sql_catalog::catalog::{
     sink::{RecordLayout, SinkOutput, ValueEncoding},
 };
 use sql_runtime::runtime::outage::RegistryWait;
-use sql_views::{InheritedParts, RowWriter, SinkJob, ValueSource, WriteError};
+use sql_views::{InheritedKey, InheritedParts, RowWriter, SinkJob, ValueSource, WriteError};
 use std::sync::Arc;
 use streams::Headers;
 use table::events::{TYPES_HEADER, types_header};
@@ -51,6 +51,7 @@ pub(crate) fn sink_job(
         headers: output.layout.headers,
         fixed_headers: feeds_connector.then(|| type_headers(&view.plan)),
         partitions: output.partitions,
+        keeps_partitions: output.keeps_partitions,
         inherited_parts: inherited_parts(view, output, objects),
         resumptions: resumptions(view),
         stops_at_bad_record: !view.skips_errors,
@@ -71,8 +72,13 @@ fn inherited_parts(
         let has_requests = objects
             .sources()
             .any(|(_, it)| it.webhook().is_some() && it.rows.topic == source.topic());
+        let key = match (output.inherits_parts, view.hides_key_of(index)) {
+            (true, false) => InheritedKey::Kept,
+            (true, true) if view.needs_key_choice() => InheritedKey::Undecided,
+            _ => InheritedKey::Dropped,
+        };
         all.push(InheritedParts {
-            has_key: output.inherits_parts && !view.hides_key_of(index),
+            key,
             has_headers: output.inherits_parts && !has_requests,
         });
     }
