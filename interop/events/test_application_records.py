@@ -55,9 +55,10 @@ class Topics:
             connection.execute(statement)
         return "\n".join(found)
 
-    def sink(self, name, query, options):
+    def sink(self, name, query, options=""):
+        more = options and f", {options}"
         return self.run(
-            f"CREATE OR REPLACE SINK {name} FROM ({query}) INTO KAFKA (topic = '{name}', {options})"
+            f"CREATE OR REPLACE SINK {name} FROM ({query}) INTO KAFKA (topic = '{name}'{more})"
         )
 
     def output(self, name):
@@ -466,3 +467,25 @@ def test_a_key_that_is_a_column_passes_only_if_it_is_selected(topics):
             f"CREATE SINK {name} FROM (SELECT {columns} FROM logins) INTO KAFKA (topic = '{name}')"
         )
         assert [it.key() for it in topics.output(name)] == [key]
+
+
+def test_an_event_keeps_the_partition_of_its_key(topics):
+    def partitions(records):
+        return {it.key(): it.partition() for it in records}
+
+    # The default hash of librdkafka is not that of Kafka's Java client.
+    topics.producer = Producer({"bootstrap.servers": topics.kafka})
+    topics.create("spread", 6)
+    topics.send("spread", *((f"user{n}", b'{"n": 1}') for n in range(60)))
+    topics.run("CREATE SOURCE spread FROM KAFKA")
+    expected = partitions(read(topics.kafka, "spread"))
+    assert any(murmur2(key, 6) != it for key, it in expected.items())
+
+    topics.sink("alike", "TABLE spread")
+    assert partitions(topics.output("alike")) == expected
+
+    topics.sink("alike", "SELECT n + 1 AS n FROM spread")
+    topics.send("spread", *((key, b'{"n": 2}') for key in expected))
+    records = topics.output("alike")
+    assert len(records) == 120
+    assert all(it.partition() == expected[it.key()] for it in records)

@@ -186,6 +186,27 @@ def test_the_last_release_runs_the_sinks_that_this_one_has_created(
     server.stop()
 
 
+def test_a_stored_sink_keeps_its_keys_until_the_confirmation(
+    cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
+) -> None:
+    server = start_sql_server(cluster.addresses["kafka"], service="masked", binary=OLD)
+    define = "CREATE SINK {0} FROM (SELECT md5(email) FROM logins) INTO KAFKA (topic = '{0}')"
+    cluster.command("topic", "create", "logins")
+    server.query(
+        "CREATE SOURCE logins (email text, id int) FROM KAFKA (key = 'email', key_format = 'text')"
+    )
+    server.query(define.format("stored_logins"))
+
+    restart(server, MAINSTEM)
+    server.query(define.format("new_logins"))
+    cluster.command("produce", "logins", "-K", "|", stdin='ada@example.com|{"id": 1}\n')
+    for sink, has_key in [("stored_logins", True), ("new_logins", False)]:
+        server.query(f"FLUSH {sink}")
+        [record] = cluster.records(sink)
+        assert ("ada@example.com" in record) == has_key
+    server.stop()
+
+
 def test_a_view_converts_itself_before_the_confirmation(
     cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
 ) -> None:
