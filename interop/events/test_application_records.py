@@ -11,10 +11,11 @@ from threading import Event, Thread
 import fastavro
 import psycopg
 import pytest
-from applications import CUSTOMERS, START, Avro, JsonSchema, Protobuf
+from applications import CUSTOMERS, START, Avro, JsonSchema, Protobuf, context
 from confluent_kafka import Producer, murmur2
 from confluent_kafka.admin import AdminClient, NewPartitions
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.serialization import IntegerDeserializer, IntegerSerializer
 from event_fixtures import PARTITIONS, START_S, latest, read
 
@@ -112,8 +113,8 @@ def start_sinks(topics, name, application):
     topics.run(
         f"CREATE SOURCE {name} (*, WATERMARK FOR rowtime AS rowtime - INTERVAL '1 hour') FROM KAFKA"
     )
-    topics.sink(f"{name}_big", f"SELECT * FROM {name} WHERE customer > 2", ORIGINAL)
-    topics.sink(f"{name}_known", f"SELECT o.* {lookup.format('')}", ORIGINAL)
+    topics.sink(f"{name}_big", f"SELECT * FROM {name} WHERE customer > 2")
+    topics.sink(f"{name}_known", f"SELECT o.* {lookup.format('')}")
     topics.sink(
         f"{name}_routed",
         f"SELECT city, {', '.join(ROUTED)} {lookup.format('LEFT')}",
@@ -374,19 +375,83 @@ def test_upserts_keep_their_schemas_and_their_partitions(topics):
     ]
 
 
-def test_a_sink_that_rewrites_records_says_so(topics):
+def test_omitted_formats_follow_the_topics(topics):
+    fields = [("id", "int"), ("amount", "int")]
+    order = topics.register("sales-value", *fields) + avro_bytes(*fields, id=1, amount=900)
+    topics.register("doubled-value", *fields)
+    topics.create("sales", 1)
+    topics.send("sales", (None, order))
+    topics.run("CREATE SOURCE sales FROM KAFKA")
+    topics.run("CREATE SOURCE sale_ids (id int) FROM KAFKA (topic = 'sales')")
+
+    decode = AvroDeserializer(topics.registry, json.dumps(avro_record(*fields)))
+    for name, query, amount in [
+        ("large", "SELECT * FROM sales WHERE amount > 500", 900),
+        ("doubled", "SELECT id, amount * 2 AS amount FROM sales", 1800),
+    ]:
+        assert topics.sink(name, query) == ""
+        [record] = topics.output(name)
+        assert decode(record.value(), context(name)) == {"id": 1, "amount": amount}
+
+    # No record passes that would show more than its row, or something else.
+    for name, query, expected in [
+        ("narrow", "SELECT id FROM sales", [b'{"id":1}']),
+        ("listed", "TABLE sale_ids", [b'{"id":1}']),
+        (
+            "mirrored",
+            "TABLE sales UNION ALL SELECT amount, id FROM sales",
+            [b'{"id":1,"amount":900}', b'{"id":900,"amount":1}'],
+        ),
+    ]:
+        topics.sink(name, query)
+        assert sorted(it.value() for it in topics.output(name)) == expected
+
+    # Consumers keep what they know.
+    topics.sink("narrow", "TABLE sales")
+    topics.sink("large", "SELECT id, 0 AS amount FROM sales")
+    topics.send("sales", (None, order))
+    assert topics.output("narrow")[-1].value() == b'{"id":1,"amount":900}'
+    assert decode(topics.output("large")[-1].value(), context("large")) == {"id": 1, "amount": 0}
+
+
+def test_whole_records_of_protobuf_keep_their_field_numbers(topics, dev):
+    topics.create("payments", 1)
+    send_orders(topics, "payments", Protobuf(dev.addresses["registry"]), range(2))
+    topics.run("CREATE SOURCE payments FROM KAFKA")
+
+    topics.sink("checked", "TABLE payments", "format = 'protobuf'")
+    assert parts(topics.output("checked")) == parts(read(topics.kafka, "payments"))
+
+
+@pytest.mark.parametrize(
+    ("name", "columns", "key"),
+    [
+        ("by_text", "*, PRIMARY KEY (who)", b"ada"),
+        ("by_digits", "who int PRIMARY KEY, city text", b"7"),
+        ("by_object", "who int PRIMARY KEY, city text", b'{"who":7}'),
+    ],
+)
+def test_upserts_keep_the_bytes_of_an_unchanged_key(topics, name, columns, key):
+    topics.create(name, 1)
+    topics.send(name, (key, b'{"city": "Bern"}'))
+    topics.run(f"CREATE SOURCE {name} ({columns}) FROM KAFKA")
+    topics.sink(f"{name}_local", f"SELECT * FROM {name} WHERE city = 'Bern'")
+    assert [it.key() for it in topics.output(f"{name}_local")] == [key]
+
+    topics.sink(f"{name}_local", f"SELECT * FROM {name} WHERE city LIKE 'B%'")
+    topics.send(name, (key, None))
+    assert {it.key() for it in topics.output(f"{name}_local")} == {key}
+    assert latest(topics.output(f"{name}_local")) == []
+
+
+def test_a_sink_warns_if_its_source_changes_a_type_that_it_writes(topics):
     fields = [("id", "int"), ("at", "long")]
     topics.create("visits", 1)
     topics.send(
         "visits", (None, topics.register("visits-value", *fields) + avro_bytes(*fields, id=1, at=5))
     )
     topics.run("CREATE SOURCE visits FROM KAFKA")
-
-    assert "fields that are added later" in topics.sink("as_json", "TABLE visits", "workers = 1")
-    assert "mainstem.sql.Value" in topics.sink(
-        "as_avro", "SELECT id FROM visits", "format = 'avro'"
-    )
-    assert topics.sink("on_purpose", "TABLE visits", "format = 'json'") == ""
+    assert topics.sink("as_json", "TABLE visits", "format = 'json'") == ""
 
     warnings = topics.run("""CREATE OR REPLACE SOURCE visits (*, at timestamptz)
         FROM KAFKA (timestamp_unit = 'milliseconds')""")

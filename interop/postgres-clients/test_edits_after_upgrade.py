@@ -186,6 +186,30 @@ def test_the_last_release_runs_the_sinks_that_this_one_has_created(
     server.stop()
 
 
+def test_a_stored_sink_keeps_its_formats(
+    cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
+) -> None:
+    server = start_sql_server(cluster.addresses["kafka"], service="formats", binary=OLD)
+    define = (
+        "CREATE OR REPLACE SINK {0}_out FROM (SELECT * FROM {0} WHERE n > {1}) "
+        "INTO KAFKA (topic = '{0}_out')"
+    )
+    expected = {"notes": 'ada|{"n":1}', "users": '{"name":"ada"}|'}
+    for name, columns in [("notes", ""), ("users", "(*, PRIMARY KEY (name))")]:
+        cluster.command("produce", name, "-K", "|", stdin='ada|{ "n": 0 }\n')
+        server.query(f"CREATE SOURCE {name} {columns} FROM KAFKA")
+        server.query(define.format(name, 5))
+
+    restart(server, MAINSTEM)
+    for name, start in expected.items():
+        server.query(define.format(name, 0))
+        cluster.command("produce", name, "-K", "|", stdin='ada|{ "n": 1 }\n')
+        server.query(f"FLUSH {name}_out")
+        written = cluster.command("consume", f"{name}_out", "-o", "beginning", "-e", "-K", "|")
+        assert written.startswith(start)
+    server.stop()
+
+
 def test_a_stored_sink_keeps_its_keys_until_the_confirmation(
     cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
 ) -> None:
@@ -202,8 +226,9 @@ def test_a_stored_sink_keeps_its_keys_until_the_confirmation(
     cluster.command("produce", "logins", "-K", "|", stdin='ada@example.com|{"id": 1}\n')
     for sink, has_key in [("stored_logins", True), ("new_logins", False)]:
         server.query(f"FLUSH {sink}")
-        [record] = cluster.records(sink)
-        assert ("ada@example.com" in record) == has_key
+        written = cluster.command("consume", sink, "-o", "beginning", "-e", "-K", "|")
+        assert "md5" in written
+        assert written.startswith("ada@example.com|") == has_key
     server.stop()
 
 

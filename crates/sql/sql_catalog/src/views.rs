@@ -7,6 +7,7 @@ pub mod new_view;
 pub mod omissions;
 pub mod options;
 pub mod relation_options;
+pub mod sink_formats;
 pub mod sink_options;
 pub mod sink_warnings;
 pub mod state_reuse;

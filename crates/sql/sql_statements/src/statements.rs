@@ -36,6 +36,7 @@ pub mod script;
 pub mod session;
 pub mod settlement;
 mod sink_flush;
+mod sink_formats;
 mod sink_topics;
 mod source_flush;
 mod table_commit;

@@ -110,8 +110,8 @@ pub use report::{BadRecords, Report};
 pub use retry::{Retried, Retrier};
 pub use settling::{SettledTime, SourceWriters};
 pub use sink::{
-    InheritedKey, InheritedParts, PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob, ValueSource,
-    WriteError,
+    InheritedKey, InheritedParts, PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob,
+    ValueSource, WriteError,
 };
 
 use std::{collections::BTreeSet, sync::Arc};

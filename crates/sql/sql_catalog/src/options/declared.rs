@@ -236,7 +236,8 @@ options! {
     /// The number of partitions of a new topic. By default it is that of the first source.
     SINK_PARTITIONS: Number = Number(1..=10_000), "partitions";
     /// The format of the records' values. `original` passes them on as the source's topic has them.
-    SINK_FORMAT: Choice<ValueEncoding> = SINK_FORMATS, "format", default "json";
+    /// By default it follows the topics.
+    SINK_FORMAT: Choice<ValueEncoding> = SINK_FORMATS, "format";
     /// The subject of the registered schema in which the values are written, in the place of
     /// `format`.
     SINK_SCHEMA: Text = Text, "schema";
@@ -246,7 +247,7 @@ options! {
     SINK_SCHEMA_MESSAGE: Text = Text, "schema_message";
     /// The columns of the key. By default a record has the key of its event, or that of the query.
     SINK_KEY: Columns = Columns, "key";
-    /// The format of the records' keys, if it differs from `format`.
+    /// The format of the records' keys. By default it is `format`, or else it follows the topics.
     SINK_KEY_FORMAT: Choice<RecordFormat> = SINK_KEY_FORMATS, "key_format";
     /// The subject of the registered schema in which the keys are written, in the place of
     /// `key_format`.

@@ -111,7 +111,7 @@ impl Default for SinkOptions {
     fn default() -> Self {
         Self {
             envelope: None,
-            encoding: declared::SINK_FORMAT.default_value(),
+            encoding: ValueEncoding::Format(RecordFormat::Json),
             has_format: false,
             passes_tombstones: declared::SINK_TOMBSTONES.default_value(),
             schema: None,

@@ -28,10 +28,11 @@ pub fn plain_options(create: &CreateSink) -> Result<Vec<(String, String)>> {
 
 pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions> {
     let given = Options::of_view(&statements::KAFKA_SINK, with)?;
+    let format = given.get(&declared::SINK_FORMAT)?;
     let sink = SinkOptions {
         envelope: given.get(&declared::SINK_ENVELOPE)?,
-        encoding: given.get_or_default(&declared::SINK_FORMAT)?,
-        has_format: given.get(&declared::SINK_FORMAT)?.is_some(),
+        encoding: format.unwrap_or(ValueEncoding::Format(RecordFormat::Json)),
+        has_format: format.is_some(),
         passes_tombstones: given.get_or_default(&declared::SINK_TOMBSTONES)?,
         schema: schema_choice(
             &given,
@@ -128,9 +129,14 @@ impl SinkOptions {
         Ok(())
     }
 
-    /// Whether it has `format = 'original'`.
+    /// Whether its values are those of its sources' records.
     pub fn passes_values(&self) -> bool {
         self.encoding == ValueEncoding::Original
+    }
+
+    /// Whether it passes its values on although its statement does not ask for that.
+    pub fn passes_values_unasked(&self) -> bool {
+        self.passes_values() && !self.has_format
     }
 
     /// See [`RecordLayout::passes_records`].
@@ -195,7 +201,7 @@ impl SinkOptions {
 
     /// Refuses the options that would have no effect with a plan.
     pub fn check_use(&self, plan: &incremental::ViewPlan) -> Result<()> {
-        let writes_key = !plan.emits() || !self.key.is_empty();
+        let writes_key = self.writes_key(plan);
         let key_option = (self.key_format.map(|_| "key_format"))
             .or(self.key_schema.as_ref().map(|_| "key_schema"));
         match key_option {

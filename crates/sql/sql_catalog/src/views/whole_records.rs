@@ -18,6 +18,8 @@ pub struct WholeRecordQuery<'a> {
     pub columns: &'a [Column],
     /// The columns of the key, the timestamp and the headers. These may be computed.
     pub part_columns: Vec<usize>,
+    /// Whether the later branches of a union may fill a column from one with another name.
+    pub allows_other_names: bool,
     /// Whether a source has got a column only after the query was written. Its `*` lacks that.
     pub is_later_column: &'a dyn Fn(&Table, &str) -> bool,
 }
@@ -63,14 +65,15 @@ impl WholeRecordQuery<'_> {
         let scans = trace(graph)?;
         for (index, scan) in scans.iter().enumerate() {
             let table = &graph.sources[scan.source].table;
+            // A union has the names of its first branch.
+            let needs_same_names = index == 0 || !self.allows_other_names;
             for (position, column) in self.columns.iter().enumerate() {
                 let read = scan.columns[position].map(|it| &table.columns[it]);
                 let name = || column.name.clone();
                 match read.filter(|it| !it.is_hidden) {
                     _ if self.part_columns.contains(&position) => {}
                     None => return Err(Refusal::Computes(name())),
-                    // A union has the names of its first branch.
-                    Some(read) if index == 0 && read.name != column.name => {
+                    Some(read) if needs_same_names && read.name != column.name => {
                         return Err(Refusal::Renames(read.name.clone()));
                     }
                     Some(_) => {}
@@ -317,6 +320,7 @@ mod tests {
             relation: String::new(),
             columns,
             part_columns: Vec::from_iter(columns.iter().position(|it| it.name == "k")),
+            allows_other_names: true,
             is_later_column: &|table, name| table.name == "grown" && name == "city",
         };
         query.check(&graph)?;

@@ -5,6 +5,7 @@ use super::{
     connectors,
     naming::topic_names,
     scope::{Client, Scope},
+    sink_formats::NewSink,
     sink_topics, source_flush, upward_rebuilds,
 };
 use incremental::ViewPlan;
@@ -268,7 +269,17 @@ pub fn define(
         .or(committed.dropped.get(&topic).map(|(view, _)| view));
     let running = stored.and_then(|it| it.definition());
     options.allows_exact_values = options.sink.is_none() && allows_exact_values(scope, running)?;
-    let compiled = scope.compile_after(&view, &options, running)?;
+    let compiled = if view.is_kafka_sink() {
+        let sink = NewSink {
+            scope,
+            view: &view,
+            topic: &topic,
+            stored: running,
+        };
+        sink.compile(&mut options)?
+    } else {
+        scope.compile_after(&view, &options, running)?
+    };
     if withholds_table(&view, &compiled.plan, stored.map(|it| &**it)) {
         options.skips_errors = false;
     }

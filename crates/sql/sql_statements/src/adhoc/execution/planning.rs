@@ -250,6 +250,7 @@ impl Execution {
                 relation: view.catalog_name().to_string(),
                 columns: &columns,
                 part_columns: sink.layout(&columns)?.part_columns(),
+                allows_other_names: !sink.passes_values_unasked(),
                 is_later_column: &|table, name| self.is_later_column(view, table, name),
             };
             let narrow = whole
