@@ -188,9 +188,6 @@ class TestHints:
             "source": f"CREATE OR REPLACE SOURCE sales ({COLUMNS}, WATERMARK FOR t AS t) FROM KAFKA",
             "function": f"{function} * 1",
         }[edited]
-        if edited == "function":
-            shop.sql(statement)
-            statement = f"CREATE OR REPLACE MATERIALIZED VIEW revenue AS {query}"
 
         hint = hint_of(shop, statement)
         assert ("first run" in hint) == (edited != "view")

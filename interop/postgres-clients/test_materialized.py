@@ -252,7 +252,7 @@ class Materialized(Case):
             self.fail("the row has never been in the view")
         until(lambda: sql("TABLE alive ORDER BY 1") == [(1,), (2,), (2,)])
 
-    def test_a_view_keeps_the_functions_of_users_until_it_is_replaced(self) -> None:
+    def test_a_view_follows_the_functions_of_users(self) -> None:
         stream("sides")
         factor = "CREATE OR REPLACE FUNCTION factor() RETURNS BIGINT RETURN {}".format
         view = "CREATE OR REPLACE MATERIALIZED VIEW scaled AS SELECT max(scale_up(n)) FROM sides"
@@ -260,19 +260,15 @@ class Materialized(Case):
         sql("CREATE FUNCTION scale_up(n INT) RETURNS BIGINT RETURN n * factor()")
         sql(view)
 
-        notices = []
-        with server().connect() as connection:
-            connection.add_notice_handler(lambda it: notices.append(it.message_primary))
-            connection.execute(factor(100))
-        self.assertIn("public.scaled", "".join(notices))
         sql("INSERT INTO sides VALUES (3)")
         self.assertEqual(flushed("scaled"), [(30,)])
-        sql(view)
+        sql(factor(100))
         self.assertEqual(flushed("scaled"), [(300,)])
 
         self.fails("2BP01", "public.scaled", sql, "DROP FUNCTION scale_up")
-        sql(factor("CAST(UNIX_DATE() AS BIGINT)"))
-        self.fails("0A000", "changes from call to call", sql, view)
+        unstable = factor("CAST(UNIX_DATE() AS BIGINT)")
+        self.fails("0A000", "changes from call to call", sql, unstable)
+        self.assertEqual(sql("SELECT factor()"), [(100,)])
 
     def test_wrong_options_and_foreign_topics_are_refused(self) -> None:
         command("topic", "create", "taken")

@@ -105,7 +105,7 @@ impl Planner<'_> {
         ];
 
         let outcome = if old.is_plain() {
-            self.edit_plain_view(text, change.clone())
+            self.edit_inlined(text, change.clone())
         } else {
             self.edit(text, change.clone())
         };

@@ -169,15 +169,14 @@ impl Planner<'_> {
             Some(_) => Verb::Change,
             None => Verb::Create,
         };
-        self.edit_as(
-            verb,
-            &label,
-            text,
-            Change::CreateFunction(CreateFunction {
-                function: function.clone(),
-                replaces: true,
-            }),
-        )
+        let change = Change::CreateFunction(CreateFunction {
+            function: function.clone(),
+            replaces: true,
+        });
+        if self.edit_inlined(text, change)? {
+            self.note(verb, &label, None);
+        }
+        Ok(())
     }
 
     fn index(&mut self, text: &str, create: &CreateIndex) -> Result<()> {

@@ -82,9 +82,9 @@ impl Planner<'_> {
         plain.map(|it| it.id).collect()
     }
 
-    /// Replaces a plain view. A reader that gets another query later keeps its plan until then, or
-    /// else a commit in between would run its old query over the new columns.
-    pub(super) fn edit_plain_view(&mut self, text: &str, change: Change) -> Result<bool> {
+    /// Replaces a plain view or a function. A reader that gets another query later keeps its plan
+    /// until then, or else a commit in between would run its old query over the new definition.
+    pub(super) fn edit_inlined(&mut self, text: &str, change: Change) -> Result<bool> {
         self.client.access.restated_views = Arc::new(self.restated_views());
         let outcome = self.edit(text, change);
         self.client.access.restated_views = Arc::default();
@@ -98,7 +98,7 @@ impl Planner<'_> {
             if let Some(view) = self.successor_of(&self.engine, &create, &followers)?
                 && !self.reads_unswapped(&view.query)
                 && self
-                    .edit_plain_view(&text, Change::CreateView(create))
+                    .edit_inlined(&text, Change::CreateView(create))
                     .is_ok()
             {
                 self.note(Verb::Change, &label_of(&view), None);

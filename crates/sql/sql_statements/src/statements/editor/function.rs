@@ -8,7 +8,11 @@ use query::{
     is_built_in_function, quote_identifier,
 };
 use sql_catalog::{
-    catalog::functions::{StoredFunction, signature},
+    catalog::{
+        definition::Definition,
+        functions::{StoredFunction, signature},
+        relation::Relation,
+    },
     engine::object_changes::missing_schema,
 };
 use sql_runtime::request::dialect::words_of;
@@ -30,19 +34,41 @@ impl Editor<'_> {
         self.check_function(function)?;
         self.check_replacement(create)?;
 
-        if let Some(views) = self.views_calling(name) {
-            self.warnings.push(format!("these materialized views keep the earlier definition until they are replaced: {views}"));
-        }
-
         let stored = StoredFunction {
             function: function.clone(),
             in_ksql: None,
         };
-        self.objects
+        let replaced = self
+            .objects
             .functions
             .insert(signature.clone(), Arc::new(stored));
         try_call(&self.scope.with(&self.objects)?, function)?;
+
+        if replaced.is_none_or(|old| old.function != *function) {
+            self.follow_function(name)?;
+        }
         Ok(format!("Created the function {signature}."))
+    }
+
+    /// The plans of materialized views and sinks have a copy of a function, so COMMIT makes new ones.
+    fn follow_function(&mut self, name: &str) -> Result<()> {
+        let name_in_plans = name.to_ascii_uppercase();
+        let calls = |it: &Definition| it.plan.declared().calls(&name_in_plans);
+
+        // A sink that waits for its input is planned again when that returns.
+        let callers: Vec<Relation> = self
+            .objects
+            .running_views()
+            .filter(|it| it.awaited_input().is_none() && it.definitions().any(calls))
+            .map(|it| Relation::clone(it))
+            .collect();
+
+        for caller in callers {
+            if !self.is_left_to_file(&caller) {
+                self.bind_again(caller)?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn drop_function(&mut self, drop: &DropFunction) -> Result<String> {
