@@ -346,12 +346,9 @@ class TestLosses:
         dev.stop()
 
     def test_what_a_replacement_omits_is_a_warning(self, shop: Shop) -> None:
-        shop.sql("SET TIME ZONE 'Asia/Tokyo'")
         shop.define(TOTALS, "WITH (format = 'avro', partitions = 1)")
-        shop.sql("SET TIME ZONE 'UTC'")
         shop.define(COUNTED)
         assert "from 'avro' to 'json'" in shop.warnings
-        assert "from Asia/Tokyo to UTC" in shop.warnings
         assert "partitions" not in shop.warnings
 
 

@@ -105,6 +105,19 @@ class TestTimeZones:
         shop.define(COUNTED, "WITH (history = 'keep')")
         assert shop.read() == [(1, 1000, 0), (2, 50, 0)]
 
+    def test_an_edit_keeps_the_zone_unless_its_session_sets_one(self, dev: Dev) -> None:
+        daily = """CREATE OR REPLACE MATERIALIZED VIEW evening_days AS
+            SELECT at::date::text AS day, count(*) * {} AS n FROM evenings GROUP BY 1""".format
+        dev.query("CREATE TABLE evenings (at timestamptz)")
+        dev.query("INSERT INTO evenings VALUES ('2026-01-30 23:00Z')")
+
+        dev.psql("SET TIME ZONE 'Asia/Tokyo'", daily(1))
+        dev.psql(daily(2))
+        assert dev.query("TABLE evening_days") == [("2026-01-31", 2)]
+
+        dev.psql("SET TIME ZONE 'UTC'", daily(3))
+        assert dev.query("TABLE evening_days") == [("2026-01-30", 3)]
+
     def test_the_hint_names_a_zone_that_it_uses(self, dev: Dev) -> None:
         shop = Shop(dev, COLUMNS.replace("timestamp", "timestamptz"))
         daily = "CREATE OR REPLACE MATERIALIZED VIEW revenue AS SELECT t::date, count(*){} FROM sales GROUP BY 1"

@@ -134,6 +134,13 @@ impl Settings {
         }
     }
 
+    /// Whether a statement has set it. A value from the startup message does not count.
+    pub(crate) fn is_set(&self, name: &str) -> bool {
+        definition(name).is_ok_and(|(name, ..)| {
+            self.0.local.contains_key(name) || self.0.session.contains_key(name)
+        })
+    }
+
     pub(crate) fn all(&self) -> impl Iterator<Item = (&'static str, &str)> {
         DEFINITIONS.iter().map(|&(name, ..)| (name, self.get(name)))
     }

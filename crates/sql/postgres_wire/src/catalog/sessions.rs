@@ -62,6 +62,12 @@ impl SessionState {
         self.settings().get("TimeZone").to_owned()
     }
 
+    /// Whether the session has run `SET TIME ZONE`. Drivers send their machine's zone unasked when
+    /// they connect, so that is no choice.
+    pub fn has_chosen_zone(&self) -> bool {
+        self.settings().is_set("TimeZone")
+    }
+
     /// Returns the names in `search_path`. `$user` is left out, because somebody else could create
     /// that schema, and so change what the user's statements read.
     pub fn search_path(&self) -> Vec<String> {

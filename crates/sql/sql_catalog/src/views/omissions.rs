@@ -7,7 +7,7 @@ use crate::{
 /// These count only when a topic is created, or the server has chosen them.
 const LASTING_OPTIONS: [&str; 4] = ["kafka_topic", "topic", "replicas", "connector"];
 
-/// Returns a warning with both values for each omitted option, and for another time zone.
+/// Returns a warning with both values for each omitted option.
 pub fn warnings(old: &ViewQuery, view: &Relation) -> Vec<String> {
     let name = view.full_name();
     let new = &view.query;
@@ -29,14 +29,6 @@ pub fn warnings(old: &ViewQuery, view: &Relation) -> Vec<String> {
         warnings.push(format!(
             "the option {option} of {name} changes from '{before}' to {now}, because the statement \
              does not repeat it"
-        ));
-    }
-
-    if !old.zone.eq_ignore_ascii_case(&new.zone) {
-        warnings.push(format!(
-            "the time zone of {name} changes from {0} to {1}, which is that of this session; to \
-             keep it, SET TIME ZONE '{0}' first",
-            old.zone, new.zone
         ));
     }
     warnings

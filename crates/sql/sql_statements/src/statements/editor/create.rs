@@ -238,14 +238,34 @@ impl Editor<'_> {
             Kind::Sink => SinkView::relation_name(&create.name.name),
             _ => create.name.name.clone(),
         };
-        let replaced = self.objects.relation(&self.schema_for(&create.name), &name);
+        let schema = self.schema_for(&create.name);
+        let replaced = self.objects.relation(&schema, &name);
         let query = self.scope.execution.resolve_query(
             &self.scope.context,
             create,
             replaced.map(|it| &**it),
-            self.scope.client.state.zone_name(),
+            self.zone_for(&schema, &name),
         )?;
         Ok(ViewQuery { options, ..query })
+    }
+
+    /// An edit keeps the time zone of its view, unless the session has chosen one.
+    fn zone_for(&self, schema: &str, name: &str) -> String {
+        let client = self.scope.client;
+        if client.state.has_chosen_zone() {
+            return client.state.zone_name();
+        }
+
+        // A file drops some readers of a changed relation, and creates them again.
+        let committed = client.engine();
+        let mut earlier = self.objects.relation(schema, name);
+        if earlier.is_none() && client.access.applies_file {
+            earlier = committed.objects().relation(schema, name);
+        }
+        match earlier {
+            Some(view) => view.latest_query().zone.clone(),
+            None => client.state.zone_name(),
+        }
     }
 
     fn replace(&mut self, mut view: Relation, create: &CreateView) -> Result<Relation> {
