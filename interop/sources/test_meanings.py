@@ -136,16 +136,22 @@ def check_warnings(source, warned, silent):
 def test_other_comparisons_of_postgres_warn(pg):
     pg.run("""CREATE EXTENSION citext; CREATE TABLE t (id int PRIMARY KEY, mail citext, price money,
         host inet, name text COLLATE "en-x-icu", code varchar(9))""")
-    warned = ["count(DISTINCT mail)", "max(price)", "min(host)", "name < 'b'", "mail LIKE 'a%'"]
+    warned = ["max(mail)", "max(price)", "min(host)", "name < 'b'"]
     silent = [
         "*",
         "lower(mail) = 'a'",
+        "mail::text = 'a'",
         "name = 'a'",
         'max(name COLLATE "C")',
         "max(code)",
         "max(id)",
     ]
     check_warnings(pg, *([f"SELECT {it} FROM @t" for it in each] for each in (warned, silent)))
+
+    for refused in ["count(DISTINCT mail)", "mail = 'a'", "mail LIKE 'a%'"]:
+        query = here(pg, f"SELECT {refused} FROM @t")
+        for statement in [query, f"CREATE MATERIALIZED VIEW mails AS {query}"]:
+            assert 'the citext "mail"' in pg.platform.error(statement)
 
 
 def test_collations_of_mysql_warn(maria):

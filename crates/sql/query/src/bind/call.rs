@@ -178,7 +178,7 @@ impl<'a> Binder<'a> {
         let call = &operands[0];
         if is_distinct {
             require_comparable(&call.operands)?;
-            self.check_equality(&call.operands);
+            self.check_equality(&call.operands)?;
             let is_argument = |key: &Expr| {
                 call.operands.iter().any(|argument| {
                     argument == key || (argument.op == Op::Cast && argument.operands[0] == *key)

@@ -1,4 +1,4 @@
-//! Orders the enums of other databases, and warns of what those databases compare differently.
+//! Orders the enums of other databases, and reports what those databases compare differently.
 //!
 //! Such values are text, and only the binder knows where they came from. Wherever the order of an
 //! enum counts, it compares *ranked labels*, which begin with a character for their position:
@@ -12,6 +12,7 @@
 use super::{Binder, intern, scope::Attribute};
 use crate::{
     Collation, Result, Table, Type, Value,
+    error::error,
     functions::{self, Function, Pattern},
     plan::{CollationId, Expr, Op},
 };
@@ -123,13 +124,32 @@ impl Binder<'_> {
             .with_collation(collation))
     }
 
-    /// Warns if the database would find more of these values equal.
-    pub(super) fn check_equality<'e>(&self, values: impl IntoIterator<Item = &'e Expr>) {
-        for value in values {
-            if let Some(Collation::OtherEquality(_)) = self.collation(value.collation) {
-                self.warn_of_comparison(value.collation);
+    /// Refuses to test a `citext` for equality, because that type exists to ignore the case. Any other
+    /// values that the database may find equal get a warning, because MySQL has few others.
+    pub(super) fn check_equality<'e>(
+        &self,
+        values: impl IntoIterator<Item = &'e Expr>,
+    ) -> Result<()> {
+        for id in values.into_iter().filter_map(|it| it.collation) {
+            let found = self.program.collations.columns.get(usize::from(id));
+            let Some((column, Collation::OtherEquality(rule))) = found else {
+                continue;
+            };
+
+            // A stored view goes on as it was accepted.
+            if rule == "citext" && self.view_inputs.is_none() {
+                let error = error!(
+                    FEATURE_NOT_SUPPORTED,
+                    "the database ignores the case of the citext \"{column}\", but this query \
+                     would compare its bytes"
+                );
+                return Err(error.with_hint(
+                    "Ignore the case with lower(), or accept the bytes with a cast to text.",
+                ));
             }
+            self.warn_of_comparison(Some(id));
         }
+        Ok(())
     }
 
     pub(super) fn warn_of_comparison(&self, id: Option<CollationId>) {

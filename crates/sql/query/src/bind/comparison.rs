@@ -108,7 +108,7 @@ impl<'a> Binder<'a> {
         if is_ordering(operator) {
             self.order_operands(&mut [left, right])?;
         } else {
-            self.check_equality([&*left, &*right]);
+            self.check_equality([&*left, &*right])?;
         }
         Ok(())
     }
@@ -158,7 +158,7 @@ impl<'a> Binder<'a> {
         };
 
         // The elements of an array cannot be ranked, so an enum is text here.
-        self.check_equality([&array]);
+        self.check_equality([&array])?;
         if is_ordering(operator) {
             self.warn_of_comparison(value.collation.take().or(array.collation));
         }

@@ -71,7 +71,7 @@ impl Binder<'_> {
     /// Checks the keys, merges equal ones, and gives each a slot.
     fn new_grouping(&mut self, keys: Vec<Expr>, sets: &[Vec<usize>]) -> Result<Grouping> {
         require_comparable(&keys)?;
-        self.check_equality(&keys);
+        self.check_equality(&keys)?;
 
         let mut distinct = Outputs::default();
         let mut numbers = Vec::new();

@@ -73,7 +73,7 @@ impl Binder<'_> {
             _ => (Type::Record, intern(&mut self.records, columns) as i32),
         };
         if SEARCHES.contains(&name) || MATCHES.contains(&name) {
-            self.check_equality(&arguments);
+            self.check_equality(&arguments)?;
         }
         let call = Expr::new(Op::Call(Arc::clone(function)), arguments, kind);
         let collation = self.result_collation(function, &call);

@@ -109,7 +109,7 @@ impl<'a> Binder<'a> {
         let keys = references(&columns);
         if operator != SetOperator::Union || !keeps_duplicates {
             require_comparable(&keys)?;
-            self.check_equality(&keys);
+            self.check_equality(&keys)?;
         }
 
         let distinct = |plan: Plan| {

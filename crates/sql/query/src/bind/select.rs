@@ -330,7 +330,7 @@ impl<'a> Binder<'a> {
             }
         }
 
-        self.check_equality(keys.iter().map(|index| &targets.exprs[*index]));
+        self.check_equality(keys.iter().map(|index| &targets.exprs[*index]))?;
         Ok(keys
             .into_iter()
             .map(|index| SortTarget {

@@ -44,7 +44,7 @@ impl<'a> Binder<'a> {
             fail!(INVALID_PARAMETER_VALUE @ sessions.gap.at, "the gap of a session must be positive");
         }
         require_comparable(&keys)?;
-        self.check_equality(&keys);
+        self.check_equality(&keys)?;
         let mut keys = Vec::from_iter(keys.into_iter().map(without_padding));
 
         let kind = time.kind;

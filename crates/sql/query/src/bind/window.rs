@@ -71,7 +71,7 @@ impl<'a> Binder<'a> {
         let (mut keys, order) = self.sort_keys(clauses.order)?;
         let partition = self.expressions(clauses.partition)?;
         require_comparable(&partition)?;
-        self.check_equality(&partition);
+        self.check_equality(&partition)?;
 
         let frame = window.frame.unwrap_or(DEFAULT_FRAME);
         if frame.unit == FrameUnit::Groups && keys.is_empty() {
