@@ -197,11 +197,22 @@ class OwnRules(TableCase):
         with ours().connect() as connection:
             connection.add_notice_handler(lambda it: notices.append(it.message_primary))
             outcome(connection, "DELETE FROM a; CREATE TABLE b (n int); INSERT INTO b VALUES ('x')")
-            connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
 
-        self.assertEqual(
-            [it.split(":")[0] for it in notices], ["nothing was undone", "there are no snapshots"]
-        )
+        self.assertEqual([it.split(":")[0] for it in notices], ["nothing was undone"])
+
+    def test_a_repeatable_read_repeats_or_fails(self) -> None:
+        ours().query("CREATE MATERIALIZED VIEW m AS SELECT sum(n) FROM a")
+        with ours().connect() as reader:
+            for query in ["TABLE a", "TABLE m"]:
+                reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+                first = reader.execute(query).fetchall()
+                self.assertEqual(reader.execute(query).fetchall(), first)
+
+                ours().query("UPDATE a SET n = n + 1")
+                ours().query("FLUSH m")
+                self.fails("40001", "has changed since", reader.execute, query)
+                reader.execute("ROLLBACK")
+                self.assertNotEqual(reader.execute(query).fetchall(), first)
 
     def test_flush_waits_for_the_last_commit(self) -> None:
         ours().create("STREAM", "visits", "id INT")

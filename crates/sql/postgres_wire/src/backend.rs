@@ -64,6 +64,9 @@ pub trait Backend {
     /// Starts a transaction, which may be an implicit one.
     fn begin(&mut self) {}
 
+    /// Says before each statement whether it is in a block whose reads must repeat or fail.
+    fn set_repeatable_reads(&mut self, _is_repeatable: bool) {}
+
     /// Returns the number of statements that take effect only at [`commit`](Self::commit).
     fn pending_statements(&self) -> usize {
         0

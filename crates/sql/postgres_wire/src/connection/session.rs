@@ -257,14 +257,6 @@ impl Session {
                 .settings
                 .lock()
                 .set(name, value.as_deref(), *is_local)?;
-            if name.ends_with("_isolation") && !self.state.settings().get(name).starts_with("read ")
-            {
-                self.warn(
-                    codes::WARNING,
-                    "there are no snapshots: each statement reads the latest committed records",
-                    link,
-                );
-            }
         }
         Ok(())
     }

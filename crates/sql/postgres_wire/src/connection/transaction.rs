@@ -56,8 +56,12 @@ impl Session {
             self.add_savepoint("", link);
         }
         self.transaction.step += 1;
-        link.backend
-            .start_statement(self.state.settings().statement_timeout())
+
+        let settings = self.state.settings();
+        let is_repeatable = self.transaction.status != Status::Idle
+            && !settings.get("transaction_isolation").starts_with("read ");
+        link.backend.set_repeatable_reads(is_repeatable);
+        link.backend.start_statement(settings.statement_timeout())
     }
 
     /// In a failed transaction, refuses all but the commands that end the failure.

@@ -55,6 +55,8 @@ pub struct Control {
     pub(crate) hides_records: AtomicBool,
     /// That of the query that has started last, until it ends.
     pub(crate) progress: Mutex<Weak<Mutex<QueryProgress>>>,
+    /// The version of all that the transaction has read, if its reads must repeat.
+    read_versions: Mutex<Option<BTreeMap<ReadTarget, Vec<i64>>>>,
     stop_reason: OnceLock<&'static str>,
     /// The thread that has last called [`Self::wait_idly`].
     idle_thread: Mutex<Option<Thread>>,
@@ -69,6 +71,13 @@ pub struct Control {
     cut_fractions: Mutex<Option<(u64, String)>>,
     /// The same for records that are read in part, by what is wrong with them.
     misfits: Mutex<BTreeMap<String, (u64, String)>>,
+}
+
+/// What a statement reads rows from.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ReadTarget {
+    Relation(RelationId),
+    Topic(String),
 }
 
 struct Timers {
@@ -118,6 +127,7 @@ impl Control {
             tables: Mutex::default(),
             hides_records: AtomicBool::default(),
             progress: Mutex::default(),
+            read_versions: Mutex::default(),
             stop_reason: OnceLock::default(),
             idle_thread: Mutex::default(),
             has_client_left,
@@ -300,6 +310,31 @@ impl Control {
 
     pub(super) fn count_skipped(&self, count: u64, reason: &dyn Fn() -> String) {
         self.skipped.lock().get_or_insert_with(|| (0, reason())).0 += count;
+    }
+
+    /// Says whether the next statement must repeat the earlier reads. Otherwise those are forgotten.
+    pub fn set_repeatable_reads(&self, is_repeatable: bool) {
+        let mut versions = self.read_versions.lock();
+        if is_repeatable {
+            versions.get_or_insert_default();
+        } else {
+            *versions = None;
+        }
+    }
+
+    pub(super) fn has_repeatable_reads(&self) -> bool {
+        self.read_versions.lock().is_some()
+    }
+
+    /// Returns `false` if reads must repeat, and the first one has had another version.
+    pub(super) fn note_read(&self, target: ReadTarget, version: &[i64]) -> bool {
+        let mut versions = self.read_versions.lock();
+        let Some(versions) = versions.as_mut() else {
+            return true;
+        };
+
+        let first = versions.entry(target).or_insert_with(|| version.to_vec());
+        first.as_slice() == version
     }
 
     pub(super) fn count_cut_fraction(&self, message: String) {

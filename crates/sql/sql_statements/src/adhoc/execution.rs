@@ -6,6 +6,7 @@ mod one_moment;
 mod origins;
 pub(crate) mod planning;
 mod privileges;
+mod repeatable_reads;
 mod scan;
 mod sources;
 mod stored;
@@ -631,7 +632,7 @@ impl Database for Execution {
             return match relation.source().filter(|_| !relation.has_copy()) {
                 Some(source) => {
                     self.prepare_events(relation)?;
-                    self.scan_records(relation.id, &source.rows, &request.columns)
+                    self.scan_records(relation, source, &request.columns)
                 }
                 None => Ok(self.rows_of(relation)?.scan_for(request)),
             };
@@ -639,12 +640,14 @@ impl Database for Execution {
 
         if let Some(topic) = self.topics.of(&request.table) {
             self.access.caller.audit_read(topic.topic());
+            self.check_topic_repeats(topic.topic())?;
             return self.scan_records_of(ScannedTable::Topic(topic), request);
         }
 
         let table = self.source_of(&request.table);
         for topic in &table.topics {
             self.access.caller.audit_read(topic);
+            self.check_topic_repeats(topic)?;
         }
 
         if table.kind == GuestKind::View {

@@ -291,6 +291,10 @@ impl Backend for ServerBackend {
         *self.control.tables.lock() = TableTransaction::default();
     }
 
+    fn set_repeatable_reads(&mut self, is_repeatable: bool) {
+        self.control.set_repeatable_reads(is_repeatable);
+    }
+
     fn drop_temporary_views(&mut self) {
         self.control.temporary_views.lock().clear();
     }

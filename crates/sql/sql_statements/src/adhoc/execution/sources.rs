@@ -13,7 +13,7 @@ use sql_catalog::{
         definition::ViewSource,
         errors::system_error,
         relation::{Relation, RelationId},
-        source::TopicSource,
+        source::{DeclaredSource, TopicSource},
     },
     engine::starts_at_latest,
 };
@@ -40,10 +40,11 @@ impl Execution {
     /// Reads a source without a key, whose rows are the records of its topic.
     pub(super) fn scan_records(
         self: &Arc<Self>,
-        id: RelationId,
-        source: &TopicSource,
+        relation: &Relation,
+        declared: &DeclaredSource,
         columns: &[usize],
     ) -> Result<Box<dyn Scan>> {
+        let source = &declared.rows;
         self.require_raw_parts(source, columns)?;
         self.access.caller.audit_read(&source.topic);
         self.require_setting("ksql.query.pull.stream.enabled")?;
@@ -54,7 +55,9 @@ impl Execution {
             .sources
             .decoder(source)?
             .reading(columns);
-        let extent = self.source_snapshot(id, source)?.extent;
+        let extent = self.source_snapshot(relation.id, source)?.extent;
+        let version = [&extent.starts[..], &extent.ends[..]].concat();
+        self.check_relation_repeats(relation, &version)?;
 
         let mut buffer = Reservation::default();
         self.reserve(&mut buffer, BUFFER_BYTES)?;
