@@ -54,6 +54,7 @@ def test_json_gives_columns_that_hold_later_values(dev):
 
     send(dev, "clicks", {"seen": "long ago"})
     dev.query("CREATE SOURCE worded (*, seen text) FROM KAFKA (topic = 'clicks')")
+    dev.query("ALTER SOURCE worded SKIP BAD RECORDS")
     assert dev.query("SELECT max(seen) FROM worded") == [("long ago",)]
 
     dev.query("""CREATE SOURCE timed (*, userid text, seen timestamptz, extra int,
@@ -273,11 +274,14 @@ def test_a_key_that_contradicts_its_value_is_bad_and_never_advises_compaction(de
         dev.query(create)
 
     send(dev, "orders", {"id": 8}, key="8")
+    _, warning = with_warnings(dev, create)
+    assert 'another "id" in their value' in warning
+    assert "compact" not in warning
+
     # The second query finds the rows in the server's copy.
-    for statement in [create, "TABLE orders", "TABLE orders"]:
-        _, warning = with_warnings(dev, statement)
-        assert 'another "id" in their value' in warning, statement
-        assert "compact" not in warning
+    for _ in range(2):
+        with pytest.raises(psycopg.DataError, match='another "id" than its key'):
+            dev.query("TABLE orders")
 
     with closing(Subscriber(dev, "orders")) as subscriber:
         subscriber.reach([(8,)])
@@ -359,7 +363,7 @@ def test_a_record_is_bad_only_if_its_column_is_read(dev, kind):
             return []
 
     send(dev, f"of_{kind}", *(f'{{"v": {it}, "V": 5}}' for it in VALUES), partition=0)
-    dev.query(f"CREATE SOURCE of_{kind} (v {kind}) FROM KAFKA")
+    dev.query(f"CREATE SOURCE of_{kind} (v {kind}) FROM KAFKA (on_error = 'skip')")
 
     expected = [(offset, *row) for offset, value in enumerate(VALUES) for row in cast(value)]
     assert dev.query(f"SELECT rowoffset, v::text FROM of_{kind}") == expected
@@ -381,6 +385,21 @@ def test_a_column_that_no_query_reads_costs_no_row(dev):
     assert dev.query("SELECT name FROM topics.names ORDER BY rowoffset") == [("ada",), ("eve",)]
 
 
+@pytest.mark.parametrize("key", ["", "PRIMARY KEY"])
+def test_a_query_fails_until_a_bad_record_is_skipped(dev, key):
+    name = "bills_by_key" if key else "bills"
+    total = f"SELECT sum(amount) FROM {name}"
+    send(dev, name, {"amount": 10}, key="1")
+    dev.query(f"CREATE SOURCE {name} (id int {key}, amount int) FROM KAFKA")
+
+    for id in "23":
+        send(dev, name, {"amount": "ninety"}, key=id)
+        with pytest.raises(psycopg.DataError, match='column "amount"') as failure:
+            dev.query(total)
+        dev.query(failure.value.diag.message_hint.split(" run ")[-1].rstrip("."))
+        assert dev.query(total) == [(10,)]
+
+
 def test_a_bad_row_of_a_key_is_no_tombstone_and_heals_when_it_is_corrected(dev):
     send(dev, "heights", {"cm": 170}, key="1")
     dev.query("CREATE SOURCE heights (id int PRIMARY KEY, cm int) FROM KAFKA")
@@ -390,8 +409,11 @@ def test_a_bad_row_of_a_key_is_no_tombstone_and_heals_when_it_is_corrected(dev):
     send(dev, "heights", {"cm": 170.5}, key="1")
     with pytest.raises(psycopg.DataError, match="offset 1 of heights"):
         dev.query("FLUSH tall")
+    with pytest.raises(psycopg.DataError, match="offset 1 of heights"):
+        dev.query("TABLE heights")
 
     send(dev, "heights", {"cm": 171}, key="1")
+    assert dev.query("TABLE heights") == [(1, 171)]
     dev.query("FLUSH tall")
     assert dev.query("SELECT cm FROM topics.tall ORDER BY rowoffset") == [(170,), (171,)]
 
@@ -404,11 +426,11 @@ def test_a_generated_time_closes_windows(dev):
         sender text GENERATED ALWAYS AS (upper(rowkey)) STORED NOT NULL,
         WATERMARK FOR seen AS seen - INTERVAL '0 seconds') FROM KAFKA (idle_timeout = 'unlimited')""")
 
+    dev.query("ALTER SOURCE ticks SKIP BAD RECORDS")
     rows, warning = with_warnings(dev, "SELECT count(seen) FROM ticks")
     assert rows == [(3,)]
     assert 'offset 2 of ticks-0: column "seen"' in warning
 
-    dev.query("ALTER SOURCE ticks SKIP BAD RECORDS")
     dev.query("""CREATE MATERIALIZED VIEW minutes AS SELECT sender, count(*)
         FROM TUMBLE(ticks, seen, INTERVAL '1 minute') GROUP BY sender, window_start
         EMIT ON WINDOW CLOSE""")

@@ -145,6 +145,7 @@ def shop():
 
 def test_copies_outlast_a_kill(shop):
     shop.produce('{"id":9}|no JSON')
+    shop.server.query("ALTER SOURCE posted SKIP BAD RECORDS")
     shop.check([(1, 10), (2, 20)])
     assert shop.full_reads() == 3
 

@@ -84,6 +84,7 @@ def spread(dev, shop, mark):
     rows = [{"email": mark, "n": 1, "undeclared": mark}, {"email": "ada", "n": 2}]
     fetch(dev.addresses["sql"] + "/sources/signups", rows)
     dev.produce("signups", [f'{{"email":"bad"}}|{{"n":"{mark}"}}'], "--raw", "-K", "|")
+    dev.query("ALTER SOURCE signups SKIP BAD RECORDS")
     dev.query(
         "CREATE MATERIALIZED VIEW signed WITH (on_error = 'skip') AS SELECT sum(n) FROM signups"
     )

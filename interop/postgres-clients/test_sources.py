@@ -208,6 +208,7 @@ def test_no_scale_and_no_missing_value_is_guessed(dev: Dev) -> None:
         "CREATE SOURCE bare (id int PRIMARY KEY, price numeric, note text) FROM KAFKA (envelope = 'debezium')"
     )
 
+    dev.query("ALTER SOURCE bare SKIP BAD RECORDS")
     found, warning = with_warnings(dev, "TABLE bare")
     assert found == [(2, 1.5, None)]
     assert "skipped 3 records" in warning

@@ -2,6 +2,7 @@
 //!
 //! The crate `row_formats` decodes their records. A source with a key has a `copy` on each server
 //! that is asked for its rows.
+pub mod bad_rows;
 pub mod copy;
 mod hidden_rows;
 pub mod secrets;

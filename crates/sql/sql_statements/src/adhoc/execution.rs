@@ -632,7 +632,7 @@ impl Database for Execution {
             return match relation.source().filter(|_| !relation.has_copy()) {
                 Some(source) => {
                     self.prepare_events(relation)?;
-                    self.scan_records(relation, source, &request.columns)
+                    self.scan_records(relation, &source.rows, &request.columns)
                 }
                 None => Ok(self.rows_of(relation)?.scan_for(request)),
             };

@@ -204,6 +204,7 @@ impl Snapshot {
             extent,
             keyed_rows,
             bad_records,
+            ..
         } = follower.wait(follower.sources.snapshot(view.id, decoder, &indexes))?;
 
         let mut moment = moment(&format!("{} {}", extent.topic_id, view.id), extent.ends);

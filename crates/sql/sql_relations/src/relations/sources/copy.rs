@@ -2,7 +2,10 @@
 //!
 //! An entry has the partition and the timestamp of its record, and then the row. Partitions have no
 //! order among each other, so the timestamps decide for a key that is in several, as in a view.
-use super::hidden_rows::{HiddenRows, KeyVersion};
+use super::{
+    bad_rows::{BadRow, BadRows},
+    hidden_rows::{HiddenRows, KeyVersion},
+};
 use bytes::{Buf, BufMut, Bytes};
 use client::{Cluster, TopicPartition};
 use query::{Result, Value, algebra::encode_row};
@@ -41,6 +44,8 @@ pub(super) struct Checkpoint {
     pub has_gaps: bool,
     pub bad_records: BadRecords,
     #[serde(default)]
+    pub bad_rows: BadRows,
+    #[serde(default)]
     pub findings: Findings,
     #[serde(default)]
     pub hidden_rows: HiddenRows,
@@ -70,6 +75,7 @@ impl SourceCopy {
             complete_ms: now_ms,
             has_gaps: false,
             bad_records: BadRecords::default(),
+            bad_rows: BadRows::default(),
             findings: Findings::default(),
             hidden_rows: HiddenRows::default(),
         };
@@ -186,11 +192,17 @@ impl SourceCopy {
 
         for record in records {
             let change = decoder.decode(partition, record)?;
+            let bad = change.row.as_ref().err().map(|error| BadRow {
+                partition,
+                offset: record.offset,
+                reason: error.to_string(),
+            });
             let row = change
                 .row
                 .inspect_err(|error| checkpoint.bad_records.add(error))
                 .unwrap_or_default();
             let Some(json_key) = &change.key else {
+                checkpoint.bad_rows.note(None, bad);
                 continue;
             };
 
@@ -217,6 +229,7 @@ impl SourceCopy {
                     upserts.insert([DELETED, &key].concat().into(), Some(value.clone()));
                 }
             }
+            checkpoint.bad_rows.note(Some(&json_key[..]), bad);
             upserts.insert(key, row.and(Some(value)));
         }
 

@@ -1,5 +1,6 @@
 //! What a server keeps for its sources: their copies, and the producer of webhooks.
 use super::{
+    bad_rows::BadRow,
     copy::{SourceCopy, namespace, row_definition},
     webhook::refusals::Refusals,
 };
@@ -67,6 +68,8 @@ pub struct SourceSnapshot {
     pub keyed_rows: Option<RowSnapshot>,
     /// Those that the keyed rows lack.
     pub bad_records: BadRecords,
+    /// Of each partition, the last of them that no later record has corrected.
+    pub last_bad_rows: Vec<BadRow>,
 }
 
 impl Sources {
@@ -114,6 +117,7 @@ impl Sources {
                 extent,
                 keyed_rows: None,
                 bad_records: BadRecords::default(),
+                last_bad_rows: Vec::new(),
             });
         }
 
@@ -161,6 +165,7 @@ impl Sources {
             extent: present,
             keyed_rows: Some(copy.rows.snapshot()?),
             bad_records: copy.rows.checkpoint().bad_records.clone(),
+            last_bad_rows: copy.rows.checkpoint().bad_rows.last_of_partitions(),
         })
     }
 

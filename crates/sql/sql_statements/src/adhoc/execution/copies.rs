@@ -24,6 +24,11 @@ impl Execution {
                 self.require_setting("ksql.query.pull.table.scan.enabled")?;
                 let snapshot = self.source_snapshot(relation.id, &source.rows)?;
                 self.check_relation_repeats(relation, &snapshot.extent.ends)?;
+                for row in &snapshot.last_bad_rows {
+                    let place = (row.partition, row.offset);
+                    let topic_id = &snapshot.extent.topic_id;
+                    self.require_skipped(relation, topic_id, place, &row.reason)?;
+                }
                 Ok(snapshot.keyed_rows.expect("a source with a copy has a key"))
             }
             RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {

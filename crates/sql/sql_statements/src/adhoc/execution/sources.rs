@@ -3,7 +3,7 @@ use super::Execution;
 use crate::adhoc::batch::record_bytes;
 use parking_lot::Mutex;
 use postgres_wire::Database;
-use query::{Result, Scan, Value, algebra::Source};
+use query::{Error, Result, Scan, SqlState, Value, algebra::Source};
 use row_formats::{
     decoding::{decoder::SourceDecoder, sample_check},
     findings::Findings,
@@ -13,7 +13,7 @@ use sql_catalog::{
         definition::ViewSource,
         errors::system_error,
         relation::{Relation, RelationId},
-        source::{DeclaredSource, TopicSource},
+        source::TopicSource,
     },
     engine::starts_at_latest,
 };
@@ -23,10 +23,11 @@ use sql_runtime::{
         range::{BUFFER_BYTES, RangeReader},
         sample::{Sample, sample},
     },
-    runtime::row_memory::Reservation,
+    runtime::{omissions::FAILS_ON_BAD_RECORD, row_memory::Reservation},
 };
 use std::{
     collections::BTreeMap,
+    fmt::Display,
     sync::{Arc, atomic::Ordering::Relaxed},
     vec,
 };
@@ -41,10 +42,9 @@ impl Execution {
     pub(super) fn scan_records(
         self: &Arc<Self>,
         relation: &Relation,
-        declared: &DeclaredSource,
+        source: &TopicSource,
         columns: &[usize],
     ) -> Result<Box<dyn Scan>> {
-        let source = &declared.rows;
         self.require_raw_parts(source, columns)?;
         self.access.caller.audit_read(&source.topic);
         self.require_setting("ksql.query.pull.stream.enabled")?;
@@ -69,6 +69,8 @@ impl Execution {
         );
         Ok(Box::new(AppendScan {
             execution: Arc::clone(self),
+            relation: Arc::clone(&self.engine.objects().relations[&relation.id]),
+            topic_id: extent.topic_id.clone(),
             decoder,
             columns: columns.to_vec(),
             reader: self.wait_for(open)?.map_err(system_error)?,
@@ -76,6 +78,42 @@ impl Execution {
             records: Vec::new().into_iter(),
             _buffer: buffer,
         }))
+    }
+
+    /// Fails unless a person has accepted results without the bad record at a partition and an offset.
+    pub(super) fn require_skipped(
+        &self,
+        relation: &Relation,
+        topic_id: &str,
+        (partition, offset): (i32, i64),
+        reason: &dyn Display,
+    ) -> Result<()> {
+        // The topic of a view with `retention` has no source at which a person could skip a record.
+        let Some(source) = relation.source().filter(|_| relation.is_source()) else {
+            return Ok(());
+        };
+        let session_skips = self.session.properties.contains_key(FAILS_ON_BAD_RECORD)
+            && !self.engine.is_enabled(&self.session, FAILS_ON_BAD_RECORD);
+        if session_skips || source.skips(topic_id, partition, offset) {
+            return Ok(());
+        }
+
+        // A granted view may hide that record, and the name of its source.
+        if self.control.hides_records.load(Relaxed) {
+            let error = Error::new(SqlState::DATA_EXCEPTION, "a record does not fit its source");
+            return Err(error.with_hint(
+                "This session has read a granted relation. Its owner sees the reason, and can run \
+                 ALTER SOURCE ... SKIP BAD RECORDS.",
+            ));
+        }
+
+        let name = relation.full_name();
+        let message = format!("a record does not fit the source {name}: {reason}");
+        let hint = format!(
+            "Correct the row, or replace the source with one whose columns hold it. To go on \
+             without such records in all its readers, run ALTER SOURCE {name} SKIP BAD RECORDS."
+        );
+        Err(Error::new(SqlState::DATA_EXCEPTION, message).with_hint(hint))
     }
 
     /// Whether a relation is a source, or a view that reads one.
@@ -248,6 +286,8 @@ impl Execution {
 
 struct AppendScan {
     execution: Arc<Execution>,
+    relation: Arc<Relation>,
+    topic_id: String,
     decoder: SourceDecoder,
     /// Those that the decoder returns.
     columns: Vec<usize>,
@@ -280,6 +320,17 @@ impl Scan for AppendScan {
                     }
                     Ok(None) => {}
                     Err(error) => {
+                        // No total of a stream lacks a row because of a tombstone.
+                        if record.value.is_some() {
+                            let place = (self.partition, record.offset);
+                            execution.require_skipped(
+                                &self.relation,
+                                &self.topic_id,
+                                place,
+                                &error,
+                            )?;
+                        }
+
                         execution
                             .runner
                             .counters
