@@ -3,7 +3,6 @@
 import json
 import random
 import re
-import subprocess
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -711,26 +710,26 @@ def test_an_offset_shifts_windows(dev: Dev) -> None:
         "JOIN (SELECT * FROM u WHERE b > 0) u ON a = b JOIN u v ON a >= v.b",
     ],
 )
-def test_asof_is_an_alias_wherever_it_can_be(dev: Dev, postgres: Server, join: str) -> None:
+def test_asof_is_refused_where_it_can_be_an_alias(dev: Dev, postgres: Server, join: str) -> None:
     query = f"""WITH t (id, a) AS (VALUES (1, 1), (2, 2)), u (id, b) AS (TABLE t)
         SELECT * FROM t asof {join}"""
-    rows, warnings = with_warnings(dev, query)
+    with pytest.raises(psycopg.errors.SyntaxError, match="give the left side an alias"):
+        dev.query(query)
+
+    rows, warnings = with_warnings(dev, query.replace("asof", "AS asof"))
     assert_same(rows, postgres.query(query), query)
-    assert "give the left side an alias" in warnings
-    assert with_warnings(dev, query.replace("asof", "AS asof")) == (rows, "")
+    assert warnings == ""
 
 
-def test_every_client_is_warned_of_asof_as_an_alias(dev: Dev) -> None:
+def test_no_view_takes_asof_for_an_alias(dev: Dev) -> None:
     for name, column in [("lefts", "a"), ("rights", "b")]:
         dev.create("STREAM", name, f"{column} INT", 1)
         dev.query(f"INSERT INTO {name} VALUES (1), (2)")
     query = "SELECT a, b FROM lefts asof JOIN rights ON a >= b"
 
-    assert "is an alias here" in create(dev, "all_pairs", query)
-    assert len(dev.query("TABLE all_pairs")) == 3
-    for statement in [query, f"CREATE VIEW plain_pairs AS {query}"]:
-        prompt = [MAINSTEM, "sql", "--url", dev.addresses["sql"], "-e", statement]
-        assert b"is an alias here" in subprocess.run(prompt, capture_output=True, check=True).stderr
+    for kind in ["VIEW", "MATERIALIZED VIEW"]:
+        with pytest.raises(psycopg.errors.SyntaxError, match="would be an alias"):
+            dev.query(f"CREATE {kind} all_pairs AS {query}")
 
     # An alias would hide the name `lefts`.
     assert with_warnings(dev, query.replace("ON a", "ON lefts.a")) == ([(1, 1), (2, 2)], "")

@@ -26,10 +26,6 @@ const MAX_WINDOWS_PER_ROW: i64 = 10_000;
 pub(super) const WINDOW_START: &str = "window_start";
 pub(super) const WINDOW_END: &str = "window_end";
 
-pub(super) const AS_OF_IS_ALIAS: &str = "\"asof\" is an alias here, as in PostgreSQL, so the join \
-    returns all matching rows. For the nearest row, give the left side an alias: FROM trades t ASOF \
-    JOIN ... For a plain join, write AS asof.";
-
 /// The lengths of `TUMBLE` or `HOP`, in microseconds.
 #[derive(Clone, Copy)]
 struct Grid {
@@ -183,6 +179,18 @@ pub(super) fn interval(micros: i64) -> Expr {
     Expr::constant(
         Value::Interval(Interval::from_micros(micros)),
         Type::Interval,
+    )
+}
+
+/// The error for the word `asof` before a join, where PostgreSQL would take it for an alias.
+pub(super) fn ambiguous_as_of() -> Error {
+    let error = error!(
+        SYNTAX_ERROR,
+        "\"asof\" would be an alias here, so the join would return all matching rows"
+    );
+    error.with_hint(
+        "For the nearest row, give the left side an alias: FROM trades t ASOF JOIN ... For a plain \
+         join, write AS asof.",
     )
 }
 

@@ -1,7 +1,7 @@
 //! Binds the items of `FROM`: tables, subqueries and functions.
 use super::{
     Binder, Relation, column_of,
-    event_time::{AS_OF_IS_ALIAS, misplaced_lookup},
+    event_time::{ambiguous_as_of, misplaced_lookup},
     intern,
     naming::column_name,
     placement::check_in_from,
@@ -107,8 +107,9 @@ impl<'a> Binder<'a> {
         self.scopes.truncate(depth);
 
         if let Some(alias) = &item.alias {
-            if alias.may_mean_as_of {
-                self.catalog.warn(AS_OF_IS_ALIAS);
+            // A stored view goes on as it was accepted.
+            if alias.may_mean_as_of && self.view_inputs.is_none() {
+                return Err(ambiguous_as_of().at(alias.at));
             }
             variable.name.clone_from(&alias.name);
             variable.schema = None;
