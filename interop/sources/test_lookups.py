@@ -3,9 +3,11 @@
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 from stage import Session, Source
+from test_alterations import deploy
 from test_traces import paused
 
 from suitekit.waiting import until
@@ -59,6 +61,29 @@ def matches(source: Source, relation: str = "{}_paid") -> list[int]:
 def status(source: Source) -> dict:
     views = json.loads(fetch(f"{source.platform.addresses['sql']}/views"))["views"]
     return next(it for it in views if it["name"] == f"public.{source.name}_paid")
+
+
+def prepare_rates(pg: Source) -> str:
+    """Returns a query that gives each payment the rate of its time."""
+    prepare(pg)
+    pg.run("ALTER TABLE orders ADD rate numeric(4, 3); INSERT INTO orders VALUES (1, 1)")
+    pg.flush()
+    return lookup(pg).replace("SELECT o.id", "SELECT o.rate")
+
+
+def pay_again(pg: Source) -> None:
+    fetch(f"{pg.platform.addresses['sql']}/sources/{pg.name}_payments", {"id": 1})
+
+
+def test_a_wider_column_does_not_block_an_unchanged_file(pg: Source, tmp_path: Path) -> None:
+    text = f"CREATE MATERIALIZED VIEW {pg.name}_rates AS {prepare_rates(pg)}"
+    pay_again(pg)
+    deploy(pg, tmp_path, text)
+
+    pg.run("UPDATE orders SET rate = 2; ALTER TABLE orders ALTER rate TYPE numeric(6, 4)")
+    pg.flush()
+    assert json.loads(deploy(pg, tmp_path, text))["changes"] == []
+    assert pg.platform.run(f"TABLE {pg.name}_rates") == [(1,)]
 
 
 def test_each_payment_finds_its_order(source: Source) -> None:

@@ -267,6 +267,14 @@ impl Objects {
         followed
     }
 
+    /// Whether a generation goes on with a column to which its database has given a wider type.
+    pub fn follows_wider_column(&self, view: &Definition) -> bool {
+        let is_widened = |(planned, present): (&TableColumn, &TableColumn)| {
+            (planned.kind(), planned.modifier) != (present.kind(), present.modifier)
+        };
+        self.followed_columns(view).into_iter().any(is_widened) && !self.is_outdated(view)
+    }
+
     /// Returns the columns that a generation reads in a narrower type than their tables have now.
     pub fn narrow_columns<'a>(&'a self, view: &'a Definition) -> Vec<&'a TableColumn> {
         self.followed_columns(view)

@@ -157,10 +157,15 @@ impl Planner<'_> {
             .all(|input| old.query.inputs.iter().any(|it| it.target == input.target));
         if !has_same_statement
             || !has_same_inputs
-            || old.query.columns != new.columns
             || self.engine.objects().is_paused(old)
             || self.awaits_new_query(old)?
         {
+            return Ok(false);
+        }
+        if self.is_only_widened(old, new) {
+            return Ok(true);
+        }
+        if old.query.columns != new.columns {
             return Ok(false);
         }
         let Some(running) = old.definition() else {
@@ -179,6 +184,38 @@ impl Planner<'_> {
         let compiled = scope.compile_after(&fresh, &view_options, Some(running))?;
         let plan = compiled.plan_for_stored_state.unwrap_or(compiled.plan);
         Ok(running.plan.computes_like(&plan))
+    }
+
+    /// Whether the statement of a view has other types only because a database has widened a column.
+    /// The servers follow that if it costs no history. Otherwise it must not block the file.
+    fn is_only_widened(&self, old: &Relation, new: &ViewQuery) -> bool {
+        let objects = self.engine.objects();
+        let committed = self.committed.objects();
+
+        // The plans of its readers have the query of a plain view in them.
+        let readers = if old.is_plain() {
+            objects.dependents(old.target(), Relation::is_plain)
+        } else {
+            Vec::new()
+        };
+        let is_widened = std::iter::once(old)
+            .chain(readers.iter().map(|it| &**it))
+            .filter_map(Relation::definition)
+            .any(|it| objects.follows_wider_column(it));
+
+        let has_same_names =
+            new.columns.len() == old.query.columns.len() && new.has_names_of(&old.query);
+        let is_untouched = |view: &Relation| {
+            let stored = committed.relations.get(&view.id);
+            stored.is_some_and(|it| it.query == view.query && it.source() == view.source())
+        };
+
+        is_widened
+            && has_same_names
+            && objects
+                .with_inputs(vec![old])
+                .into_values()
+                .all(is_untouched)
     }
 
     pub(super) fn finish_swap(&mut self, view: &Relation, label: &str) {
