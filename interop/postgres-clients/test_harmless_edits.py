@@ -183,6 +183,24 @@ class TestHints:
         shop.sell(1, 5)
         assert shop.read() == [("Bern",)]
 
+    def test_a_lookup_keeps_its_past_and_takes_another_column(self, shop: Shop) -> None:
+        shop.sql("CREATE TABLE rates (id int PRIMARY KEY, rate int)")
+        shop.sql("INSERT INTO rates VALUES (1, 2)")
+        query = """SELECT sum(amount * rate) AS fees{} FROM sales
+            JOIN rates FOR SYSTEM_TIME AS OF PROCTIME() ON id = shop""".format
+        shop.sell(1, 100)
+        shop.define(query(""))
+        shop.sql("UPDATE rates SET rate = 5")
+
+        shop.define(query(", max(t) AS latest"), "WITH (history = 'keep')")
+        assert shop.read() == [(200, None)]
+        shop.sell(1, 1, day=3)
+        assert shop.read(columns="fees, extract(day FROM latest)") == [(205, 3)]
+
+        shop.define(query(""), "WITH (history = 'keep')")
+        shop.sell(1, 1)
+        assert shop.read() == [(210,)]
+
     @pytest.mark.parametrize(("choice", "total"), [("keep", 1001), ("discard", 1)])
     @pytest.mark.parametrize("edited", ["view", "plain view", "source", "function"])
     def test_each_choice_works_as_the_hint_says(

@@ -24,10 +24,10 @@ use super::{
     past::{Age, EditTerms, ResultAges},
     succession::{all_pairs, keeps_values, reads_like},
 };
-use outline::{Flow, Outline, Symbols};
+use outline::{Flow, Outline, Symbols, is_pairing_lookup};
 use query::{
     Type,
-    algebra::{Operation, Source},
+    algebra::{Join, Operation, Source},
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -361,6 +361,11 @@ impl Comparison<'_> {
                     && has_columns(Some(old.key_count))
                     && (is_withdrawn || self.has_same_aggregates(before, now))
             }
+            (Compute(Operation::Join(old)), Compute(Operation::Join(new)))
+                if self.looks_up_alike((before, old), (now, new)) =>
+            {
+                true
+            }
             (Compute(old), Compute(new)) => old.computes_like(new) && has_columns(None),
             (old, new) => old == new && has_columns(None),
         };
@@ -380,6 +385,35 @@ impl Comparison<'_> {
             return Err(Misfit::ChangingRows);
         }
         Ok(())
+    }
+
+    /// Whether two lookups store the same table, and find the same rows in it. They store no event
+    /// between epochs, so their streams may have other columns. Each comes with the number of its step.
+    fn looks_up_alike(&self, (before, old): (usize, &Join), (now, new): (usize, &Join)) -> bool {
+        // Several workers can hold events for another epoch, until all know where their tables end.
+        let has_one_worker = self.new.plan.partitions() == 1;
+        if !(has_one_worker && is_pairing_lookup(old) && is_pairing_lookup(new)) {
+            return false;
+        }
+
+        let old_table = &self.old.inputs(before)[1];
+        let new_table = &self.new.inputs(now)[1];
+        let has_same_table =
+            old.is_unique[1] == new.is_unique[1] && new_table.has_columns_of(old_table, None);
+
+        // A row of a lookup has the columns of the event, and then those of the table.
+        let old_row = &self.old.flows[before].columns;
+        let new_row = &self.new.flows[now].columns;
+        let has_same_keys = all_pairs(&old.keys, &new.keys, |old, new| {
+            (old.columns[1], old.matches_null) == (new.columns[1], new.matches_null)
+                && old_row[old.columns[0]].widens_to(&new_row[new.columns[0]])
+        });
+        let has_same_conditions = all_pairs(&old.conditions, &new.conditions, |old, new| {
+            let composed = old.composed_with(old_row).zip(new.composed_with(new_row));
+            composed.is_some_and(|(old, new)| old.widens_to(&new))
+        });
+
+        old.kind == new.kind && has_same_table && has_same_keys && has_same_conditions
     }
 
     /// Whether the same conditions choose the rows of both steps.

@@ -97,9 +97,7 @@ impl Planner<'_> {
         for (text, create) in self.later_plain_views() {
             if let Some(view) = self.successor_of(&self.engine, &create, &followers)?
                 && !self.reads_unswapped(&view.query)
-                && self
-                    .edit_inlined(&text, Change::CreateView(create))
-                    .is_ok()
+                && self.edit_inlined(&text, Change::CreateView(create)).is_ok()
             {
                 self.note(Verb::Change, &label_of(&view), None);
                 self.note_misfits(&view)?;

@@ -7,7 +7,7 @@ use super::Misfit;
 use crate::plan::{Route, Step, StepKind, ViewPlan, succession::all_pairs};
 use query::{
     Type,
-    algebra::{Aggregation, Expression, JoinType, Operation},
+    algebra::{Aggregation, Expression, Join, JoinTiming, JoinType, Operation},
 };
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
@@ -25,6 +25,11 @@ enum Symbol {
         position: usize,
     },
     Computed {
+        base: usize,
+        position: usize,
+    },
+    /// A column of a lookup's table. Its position does not depend on the columns of the stream.
+    LookedUp {
         base: usize,
         position: usize,
     },
@@ -274,6 +279,11 @@ impl<'a> Outline<'a> {
             StepKind::Compute(Operation::Aggregate(it)) => {
                 (Vec::new(), it.key_count + it.aggregates.len())
             }
+            StepKind::Compute(Operation::Join(it)) if is_pairing_lookup(it) => {
+                let found = (0..it.widths[1])
+                    .map(|position| symbols.column(Symbol::LookedUp { base, position }));
+                (input(0).iter().cloned().chain(found).collect(), 0)
+            }
             _ if self.joined_clock(step).is_some() => (input(0).to_vec(), 1),
             StepKind::Compute(Operation::Join(it)) if it.kind != JoinType::Mark => {
                 (Vec::new(), it.widths[0] + it.widths[1])
@@ -323,6 +333,11 @@ impl<'a> Outline<'a> {
         }
         Ok(flow)
     }
+}
+
+/// Whether it appends the row of a table to each event. It stores only that table.
+pub(super) fn is_pairing_lookup(join: &Join) -> bool {
+    join.timing == JoinTiming::Lookup && matches!(join.kind, JoinType::Inner | JoinType::Left)
 }
 
 pub(super) fn is_base_step(step: &Step) -> bool {
