@@ -110,6 +110,17 @@ def check_diamond(server: SqlServer, name: str) -> None:
 
 
 class TestOneServer:
+    def test_a_view_has_the_commits_of_another_connection(self, server: SqlServer) -> None:
+        server.query("CREATE TABLE pooled (id int PRIMARY KEY)")
+        create(server, pooled_ids="SELECT id FROM pooled")
+        create(server, pooled_count="SELECT count(*) FROM pooled_ids")
+
+        # Each statement has a connection of its own.
+        for number in range(1, 6):
+            server.query(f"INSERT INTO pooled VALUES ({number})")
+            assert server.query("TABLE pooled_count") == [(number,)]
+        server.query("DROP TABLE pooled CASCADE")
+
     @pytest.mark.parametrize("partitions", [1, 2])
     def test_a_view_over_a_table_and_its_copy_raises_no_false_alert(
         self, server: SqlServer, partitions: int

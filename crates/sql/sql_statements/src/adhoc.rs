@@ -23,3 +23,4 @@ mod spill;
 mod topic_ends;
 mod topic_read;
 pub(crate) mod topic_table;
+pub(crate) mod user_commits;

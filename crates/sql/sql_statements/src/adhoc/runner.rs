@@ -7,6 +7,7 @@ use super::{
     rights_watch::{DelayedTasks, RightsWatch},
     sessions::Sessions,
     topic_table::TopicTables,
+    user_commits::UserCommits,
 };
 use postgres_wire::codes;
 use query::{Error, Result};
@@ -22,6 +23,7 @@ pub struct QueryRunner {
     pub(super) relations: Arc<Relations>,
     pub(super) guest: Box<dyn GuestDialect>,
     pub(crate) undeclared_topics: TopicTables,
+    pub(crate) user_commits: UserCommits,
     pub(super) limits: AdHocLimits,
     pub(super) counters: Counters,
     pub(super) sessions: Sessions,
@@ -39,6 +41,7 @@ impl QueryRunner {
             relations: Arc::clone(relations),
             guest,
             undeclared_topics: TopicTables::new(&relations.service),
+            user_commits: UserCommits::default(),
             limits,
             counters: Counters::default(),
             sessions: Sessions::default(),

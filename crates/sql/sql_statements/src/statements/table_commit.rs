@@ -7,6 +7,7 @@ use super::{
     naming::topic_names,
     scope::{Client, Scope},
 };
+use crate::adhoc::user_commits::Changed;
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use sql_catalog::{
@@ -68,11 +69,20 @@ pub(super) fn commit(
     outcome
 }
 
-/// Commits to one journal. The session then reads materialized views with these rows.
+/// Commits to one journal. The user then reads materialized views with these rows.
 pub(super) fn commit_rows(client: &Client, writer: &mut Writer, commit: &Commit) -> Result<()> {
     *client.control.flushed_views.lock() = Some(BTreeSet::new());
 
     let outcome = client.control.wait(Box::pin(writer.commit(commit)));
+
+    // Even a commit that has failed may have taken effect.
+    let tables = (commit.written.keys())
+        .chain(commit.replaced.keys())
+        .chain(commit.rewritten.keys());
+    let user = client.access.caller.principal();
+    let commits = &client.runner.user_commits;
+    commits.note_commit(user, tables.cloned().map(Changed::Table));
+
     if matches!(outcome, Err(_) | Ok(Err(table::Error::InDoubt(_)))) {
         client.access.caller.report_interruption();
     }

@@ -4,6 +4,7 @@
 //! in their topics, and a later event starts its group anew. From then on, a rebuild counts as a loss
 //! of the view's history, because it would read those events again.
 use super::scope::Scope;
+use crate::adhoc::user_commits::Changed;
 use incremental::{GroupDeletion, Undeletable};
 use postgres_wire::{WriteRequest, codes};
 use query::{
@@ -63,8 +64,11 @@ pub(super) fn run(
     };
     let count = delete(scope, view, definition, &groups)?;
 
-    // The views above must lack the rows too, when this session reads them.
-    *scope.client.control.flushed_views.lock() = Some(<_>::default());
+    // The views above must lack the rows too, when this user reads them.
+    let user = scope.client.access.caller.principal();
+    let commits = &scope.client.runner.user_commits;
+    commits.note_commit(user, [Changed::View(view.id)]);
+
     warn_of_other_copies(scope, definition, &groups);
     Ok(WriteResult {
         count,

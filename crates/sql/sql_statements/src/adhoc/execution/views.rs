@@ -203,7 +203,7 @@ impl Execution {
         tables.values().find(|it| it.name == name).cloned()
     }
 
-    /// Returns the rows of a materialized view. They include what this session has written.
+    /// Returns the rows of a materialized view. They include what this user has committed.
     pub(super) fn snapshot(&self, id: RelationId) -> Result<ViewSnapshot> {
         if !self.views.snapshots.lock().contains_key(&id) {
             self.views.named.lock().insert(id);
@@ -320,28 +320,38 @@ impl Execution {
         Ok(())
     }
 
+    /// Waits until a view has the writes of this session, and the commits of its user's others.
     fn await_own_writes(&self, id: RelationId, definition: &Definition) -> Result<()> {
-        let views = &self.runner.relations.views;
+        let objects = self.engine.objects();
+        let user = self.access.caller.principal();
+        let commits = &self.runner.user_commits;
+        let view = objects.relations.get(&id);
+        let awaited = view.and_then(|it| commits.awaited(&user, objects, it));
+
         let flushed = &self.control.flushed_views;
-        if flushed
+        let lacks_session_writes = flushed
             .lock()
             .as_ref()
-            .is_some_and(|all| !all.contains(&id))
-        {
-            match self
-                .control
-                .wait_checking(views.flush_unless_stalled(definition), &|| self.check())?
-            {
-                Ok(()) => {
-                    flushed.lock().get_or_insert_default().insert(id);
+            .is_some_and(|all| !all.contains(&id));
+        if awaited.is_none() && !lacks_session_writes {
+            return Ok(());
+        }
+
+        let flush = self.runner.relations.views.flush_unless_stalled(definition);
+        match self.control.wait_checking(flush, &|| self.check())? {
+            Ok(()) => {
+                if let Some(all) = flushed.lock().as_mut() {
+                    all.insert(id);
                 }
-                Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => {
-                    self.control.warnings.push(format!(
-                        "the rows may lack this session's writes, because {error}"
-                    ));
+                if let Some(commit) = awaited {
+                    commits.note_flush(&user, id, commit);
                 }
-                Err(error) => return Err(error),
             }
+            Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => {
+                let warning = format!("the rows may lack your latest writes, because {error}");
+                self.control.warnings.push(warning);
+            }
+            Err(error) => return Err(error),
         }
         Ok(())
     }
