@@ -1317,6 +1317,7 @@ const SUITES: &[Suite] = &[
             "test_rejected_rows.py::",
             "test_registered_sources.py::",
             "test_source_columns.py::",
+            "test_source_values.py::",
             "test_time.py::",
             "test_webhooks.py::",
         ],

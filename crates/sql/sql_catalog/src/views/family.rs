@@ -14,7 +14,7 @@ use crate::{
     engine::Engine,
 };
 use incremental::{BranchColumns, SharedPart, Source, ViewPlan};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::{BTreeMap, BTreeSet}, sync::Arc};
 use web::Operation;
 
 /// A family starts by itself only with a view that has so many related ones.
@@ -162,6 +162,12 @@ impl<'a> Candidate<'a> {
         })
     }
 
+    /// Whether it reads each column that a view or a trunk reads of a declared source. A value that
+    /// does not fit such a column fails a trunk, and thus all its members.
+    pub fn reads_source_columns_of(&self, other: &Definition) -> bool {
+        source_columns(other).is_subset(&source_columns(self.view))
+    }
+
     /// A database can change any column, or put a NaN into it. That must stop only its readers.
     fn reads_required_columns(&self, trunk: &Definition) -> bool {
         let mut tables = trunk
@@ -225,6 +231,18 @@ impl<'a> Candidate<'a> {
         let mut tables = self.part.tables().iter().enumerate();
         tables.all(|(table, source)| source.columns.iter().all(|it| is_present(table, it)))
     }
+}
+
+/// Returns the topic and the name of each column that a view reads of a declared source.
+fn source_columns(view: &Definition) -> BTreeSet<(&str, &str)> {
+    let mut columns = BTreeSet::new();
+    for (source, read) in view.sources.iter().zip(view.plan.sources()) {
+        if matches!(source, ViewSource::Topic(_)) {
+            let names = read.columns.iter().map(|it| &read.table.columns[*it].name);
+            columns.extend(names.map(|name| (source.topic(), name.as_str())));
+        }
+    }
+    columns
 }
 
 /// Returns the table of a source, if that follows a database.
