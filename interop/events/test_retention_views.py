@@ -117,6 +117,20 @@ def test_apply_discards_no_events_unless_that_is_accepted(dev: Dev, tmp_path: Pa
     assert flushed(dev, "heard") == [("2",)]
 
 
+def test_a_total_over_such_a_view_skips_no_bad_record_unasked(dev: Dev) -> None:
+    declare(dev, "intact")
+    dev.query(f"CREATE MATERIALIZED VIEW spoiled {WEEK} AS SELECT id FROM intact")
+    dev.query("CREATE MATERIALIZED VIEW spoiled_sum AS SELECT sum(id) FROM spoiled")
+    send(dev, "intact", [1, 2])
+    send(dev, "spoiled", ["many"])
+    with pytest.raises(psycopg.DataError, match="do not fit"):
+        flushed(dev, "spoiled_sum")
+
+    dev.query("ALTER MATERIALIZED VIEW spoiled_sum SET (on_error = 'skip')")
+    assert flushed(dev, "spoiled_sum") == [(3,)]
+    dev.query("DROP SOURCE intact CASCADE")
+
+
 def test_refusals(dev: Dev) -> None:
     declare(dev, "logs")
     declare(dev, "other")

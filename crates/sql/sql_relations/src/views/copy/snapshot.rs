@@ -102,7 +102,7 @@ pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error
         _ if counts_bad_records(key) => {
             "A query of the source says why. Correct the rows, or replace the source with one whose \
              columns hold them. To go on without them in all its readers, run ALTER SOURCE ... SKIP \
-             BAD RECORDS."
+             BAD RECORDS. If they are in a view with retention, give this reader on_error = 'skip'."
                 .to_owned()
         }
         _ if view.output().is_some() => {

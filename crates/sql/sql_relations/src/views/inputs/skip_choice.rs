@@ -70,9 +70,13 @@ pub(crate) fn source_skips(
         }
     }
 
-    // The topic of a view with `retention` has no source at which a person could skip a record.
-    sources.is_empty()
-        || sources
-            .iter()
-            .any(|(_, it)| it.skips(&extent.topic_id, records.partition, records.last_offset))
+    if sources.is_empty() {
+        // A view with `retention` skips nothing, so its reader must. A dropped source cannot be asked.
+        let mut writers = objects.writers_of(&extent.topic);
+        return !writers.any(|it| it.source().is_some());
+    }
+
+    sources
+        .iter()
+        .any(|(_, it)| it.skips(&extent.topic_id, records.partition, records.last_offset))
 }
