@@ -1,6 +1,7 @@
 """A value of a source arrives exactly, or it is bad for just those views that read it."""
 
 import json
+from datetime import date
 
 import psycopg
 import pytest
@@ -23,3 +24,27 @@ def test_a_view_shares_no_trunk_with_a_column_that_it_does_not_read(dev):
     assert flushed(dev, "payroll") == [(100,)]
     with pytest.raises(psycopg.DataError, match="do not fit their source"):
         flushed(dev, "third_of_both")
+
+
+def test_a_timestamp_converts_an_offset_to_utc(dev):
+    dev.command("topic", "create", "instants")
+    times = ["2026-01-31T10:00:00+02:00", "2026-01-31T03:00:00-05:00", "2026-01-31 08:00"]
+    dev.produce("instants", [json.dumps({"seen": it, "more": [it]}) for it in times])
+    dev.query("CREATE SOURCE instants (seen timestamp, more timestamp[]) FROM KAFKA")
+
+    query = "SELECT DISTINCT seen::text, more[1] = seen AS is_same FROM instants"
+    dev.query(f"CREATE MATERIALIZED VIEW one_instant AS {query}")
+    assert dev.query(query) == flushed(dev, "one_instant") == [("2026-01-31 08:00:00", True)]
+
+
+def test_an_inferred_date_holds_no_time_of_day(dev):
+    dev.command("topic", "create", "stays")
+    dev.produce("stays", ['{"day": "2026-01-31"}'])
+    dev.query("CREATE SOURCE stays FROM KAFKA")
+    dev.query("CREATE SOURCE cut_stays (day date) FROM KAFKA (topic = 'stays')")
+    dev.query("CREATE MATERIALIZED VIEW last_stay AS SELECT max(day) FROM stays")
+
+    dev.produce("stays", ['{"day": "2026-02-01T10:00:00Z"}'])
+    with pytest.raises(psycopg.DataError, match="do not fit their source"):
+        flushed(dev, "last_stay")
+    assert dev.query("SELECT max(day) FROM cut_stays") == [(date(2026, 2, 1),)]

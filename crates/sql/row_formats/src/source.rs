@@ -84,6 +84,25 @@ pub struct TopicSource {
     /// Without it, each record is read only by the schema that has written it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reader_schema: Option<ReaderSchema>,
+    #[serde(default, skip_serializing_if = "TimeRules::is_empty")]
+    pub times: TimeRules,
+}
+
+/// How a source reads a text that says more about a time than its column can hold.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TimeRules {
+    /// Whether its columns of the type `timestamp` convert a time with an offset to UTC. Those of
+    /// release 0.5.0 keep dropping the offset, because times that move back would be late.
+    pub converts_offsets: bool,
+    /// The columns of the type `date` that nobody has declared. A time of day does not fit them.
+    pub inferred_dates: Vec<String>,
+}
+
+impl TimeRules {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// Where a source begins. The offsets are fixed once, so that all readers and restarts agree.
@@ -167,6 +186,17 @@ pub enum Envelope {
 }
 
 impl TopicSource {
+    /// Whether it has a column of the type `timestamp`, or of an array of that.
+    pub fn has_zoneless_times(&self) -> bool {
+        let mut kinds = self.description.columns.iter().map(|it| it.kind());
+        kinds.any(|it| it.element().unwrap_or(it) == Type::Timestamp)
+    }
+
+    /// Whether it reads `10:00+02:00` as 10:00 in such a column.
+    pub fn drops_offsets(&self) -> bool {
+        self.has_zoneless_times() && !self.times.converts_offsets
+    }
+
     /// Whether a record replaces the earlier ones with its key.
     pub fn is_keyed(&self) -> bool {
         self.envelope != Envelope::Append

@@ -12,7 +12,7 @@ use crate::{
     findings::SharedFindings,
     record_parts::RawJson,
     source::{
-        RecordFormat, TimestampUnit, TopicSource,
+        RecordFormat, TimeRules, TimestampUnit, TopicSource,
         reader_schema::{ReaderColumn, ReaderContent, with_structs},
     },
 };
@@ -73,6 +73,7 @@ pub(super) struct Cells {
     pub findings: Arc<SharedFindings>,
     /// Whether nobody has declared the types, so that none of them may change a value.
     pub has_inferred_types: bool,
+    times: TimeRules,
     is_required: Vec<bool>,
     /// Connect's converter and ksqlDB write times as numbers, whose unit only their JSON Schema has.
     connect_times: Vec<Option<TimeShape>>,
@@ -95,6 +96,7 @@ impl Cells {
             timestamp_unit: source.timestamp_unit,
             findings: Arc::default(),
             has_inferred_types: false,
+            times: source.times.clone(),
             is_required: declared.iter().map(|it| it.rules.is_required).collect(),
             warns_of_rounding: source.format != RecordFormat::TableRows,
             warns_of_capitals: source.format == RecordFormat::JsonSchema
@@ -106,6 +108,17 @@ impl Cells {
     #[inline]
     pub(super) fn kind(&self, column: usize) -> Type {
         self.columns[column].kind
+    }
+
+    /// Returns the type as which a text is read for a column of this type. Both kinds of timestamps
+    /// have the same values in UTC, but only one of them heeds an offset.
+    pub(super) fn text_kind(&self, kind: Type) -> Type {
+        match kind {
+            _ if !self.times.converts_offsets => kind,
+            Type::Timestamp => Type::TimestampTz,
+            Type::Array(Type::Timestamp) => Type::Array(&Type::TimestampTz),
+            _ => kind,
+        }
     }
 
     pub(super) fn content(&self, column: usize) -> Option<&ReaderContent> {
@@ -146,7 +159,7 @@ impl Cells {
     #[cold]
     fn admit_cut_time(&self, index: usize, text: &str) -> Result<()> {
         let name = &self.columns[index].name;
-        if self.has_inferred_types {
+        if self.has_inferred_types || self.times.inferred_dates.contains(name) {
             return Err(misfit(format!(
                 "column \"{name}\": a date cannot hold the time of \"{text:.80}\""
             )));
@@ -165,7 +178,7 @@ impl Cells {
     }
 
     pub(super) fn text_cell(&self, index: usize, text: &str) -> Result<Value> {
-        let kind = self.kind(index);
+        let kind = self.text_kind(self.kind(index));
         let counted = self.counted_time(text, kind);
         self.read_cell(index, counted.unwrap_or_else(|| parse_text(text, kind)))
     }
@@ -215,7 +228,7 @@ impl Cells {
             Json::String(text) => self.counted_time(text, kind),
             _ => None,
         };
-        counted.unwrap_or_else(|| value_of(json, kind, conventions))
+        counted.unwrap_or_else(|| value_of(json, self.text_kind(kind), conventions))
     }
 
     /// Returns `None` unless the source's `timestamp_unit` applies.

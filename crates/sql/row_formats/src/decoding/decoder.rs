@@ -277,7 +277,7 @@ impl SourceDecoder {
         let cells = &self.cells;
         let first = self.key[0];
         if self.source.key_format == RecordFormat::Kafka {
-            let value = kafka_keys::value_of(bytes, cells.kind(first));
+            let value = kafka_keys::value_of(bytes, cells.text_kind(cells.kind(first)));
             return Ok(vec![cells.read_cell(first, value)?]);
         }
 

@@ -1,7 +1,7 @@
 //! Pure: gives an undeclared topic its columns: its fields, and the other parts of its records.
 use super::{KeyContent, TopicShape};
 use crate::source::{
-    Envelope, RecordFormat, TopicSource,
+    Envelope, RecordFormat, TimeRules, TopicSource,
     undeclared::{Place, RowRule, UndeclaredTopic},
 };
 use query::{Column, Type};
@@ -111,6 +111,7 @@ impl TopicShape {
             warns_of_new_fields: false,
             key_columns: Vec::new(),
             reader_schema: self.reader_schema.clone(),
+            times: TimeRules::default(),
         }
     }
 }

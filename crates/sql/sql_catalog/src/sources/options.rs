@@ -15,7 +15,7 @@ use query::{
     Error, Result, SqlState, Type,
     definition::{CreateSource, SourceSystem, WatermarkDefinition},
 };
-use row_formats::source::watermark::SourceWatermark;
+use row_formats::source::{TimeRules, watermark::SourceWatermark};
 use table::Description;
 
 /// The option `reader_schema`.
@@ -68,6 +68,7 @@ pub fn declare(
         warns_of_new_fields: options.get_or_default(&declared::NEW_FIELDS)?,
         key_columns: Vec::new(),
         reader_schema: None,
+        times: TimeRules::default(),
     };
     rows.key_columns = key_columns(create, &rows.description)?;
     rows.generated = generated_columns(create, &rows)?;

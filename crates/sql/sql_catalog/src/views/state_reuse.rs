@@ -213,7 +213,12 @@ fn read_alike(before: &TopicSource, now: &TopicSource) -> bool {
     with_old_columns
         .reader_schema
         .clone_from(&before.reader_schema);
-    *before == with_old_columns && now.generates_like(before)
+    with_old_columns.times.clone_from(&before.times);
+
+    let changes_offsets = before.has_zoneless_times()
+        && now.has_zoneless_times()
+        && before.drops_offsets() != now.drops_offsets();
+    *before == with_old_columns && !changes_offsets && now.generates_like(before)
 }
 
 /// How a column is read. It has fields in the place of their indexes, which other columns shift.

@@ -77,6 +77,7 @@ impl Topic {
             warns_of_new_fields: false,
             key_columns: Vec::new(),
             reader_schema: None,
+            times: crate::source::TimeRules::default(),
         }
     }
 

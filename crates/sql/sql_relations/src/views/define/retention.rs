@@ -4,7 +4,7 @@ use client::admin::{ConfigChange, Resource};
 use incremental::{ViewPlan, WatermarkRules};
 use postgres_wire::codes;
 use query::{Error, Result};
-use row_formats::source::watermark::SourceWatermark;
+use row_formats::source::{TimeRules, watermark::SourceWatermark};
 use sql_catalog::{
     catalog::{
         definition::Definition,
@@ -53,6 +53,7 @@ pub(crate) fn source_over(topic: &str, plan: &ViewPlan) -> DeclaredSource {
             warns_of_new_fields: false,
             key_columns: Vec::new(),
             reader_schema: None,
+            times: TimeRules::default(),
         },
         writer: SourceWriter::Kafka,
         skips_errors: false,

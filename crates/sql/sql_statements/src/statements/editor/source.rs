@@ -10,7 +10,7 @@ use query::{
         TableConstraint,
     },
 };
-use row_formats::findings::Findings;
+use row_formats::{findings::Findings, source::TimeRules};
 use sql_catalog::{
     catalog::{
         objects::ksql_name,
@@ -75,6 +75,7 @@ impl Editor<'_> {
             check_omitted_topic(create, &old.topic, &usual_topic)?;
         }
 
+        let listed = &create.table.columns;
         let expanded = create
             .infers_columns()
             .then(|| self.expand_star(create, &usual_topic, replaced))
@@ -90,6 +91,7 @@ impl Editor<'_> {
         }
 
         source.skipped = skipped;
+        source.rows.times = time_rules(&source.rows, listed, replaced);
         self.fix_start(&mut source.rows, replaced)?;
         source.rows.reader_schema = self.choose_reader_schema(create, &source.rows, replaced)?;
         self.warn_of_unread_key(create, &source.rows)?;
@@ -250,6 +252,32 @@ impl Editor<'_> {
                 .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
         }
         Ok(())
+    }
+}
+
+/// A replacement reads its earlier columns as before. `listed` are the columns that the statement
+/// has besides `*`.
+fn time_rules(
+    source: &TopicSource,
+    listed: &[ColumnDefinition],
+    replaced: Option<&TopicSource>,
+) -> TimeRules {
+    let dates_of = |rows: &TopicSource| {
+        let columns = rows.description.columns.iter();
+        let dates = columns.filter(|it| it.kind() == Type::Date);
+        Vec::from_iter(dates.map(|it| it.name.clone()))
+    };
+
+    let mut inferred_dates = dates_of(source);
+    inferred_dates.retain(|name| match replaced {
+        Some(old) if dates_of(old).contains(name) => old.times.inferred_dates.contains(name),
+        _ => !listed.iter().any(|it| it.name.eq_ignore_ascii_case(name)),
+    });
+
+    TimeRules {
+        converts_offsets: source.has_zoneless_times()
+            && !replaced.is_some_and(TopicSource::drops_offsets),
+        inferred_dates,
     }
 }
 

@@ -420,6 +420,7 @@ fn source(topic: &str) -> ViewSource {
         warns_of_new_fields: false,
         key_columns: Vec::new(),
         reader_schema: None,
+        times: row_formats::source::TimeRules::default(),
     }))
 }
 
