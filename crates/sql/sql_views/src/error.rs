@@ -30,7 +30,8 @@ pub(crate) enum Error {
     BadRecord(String),
     #[error(
         "offset {offset} of {topic}-{partition} does not fit its source, and a window would lack it; \
-         correct the source, or go on without it with ALTER SOURCE ... SKIP BAD RECORDS"
+         correct the source, or go on without it with ALTER SOURCE ... SKIP BAD RECORDS, or with \
+         on_error = 'skip' for this sink"
     )]
     IncompleteWindow {
         topic: String,

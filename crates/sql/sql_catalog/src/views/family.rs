@@ -14,7 +14,10 @@ use crate::{
     engine::Engine,
 };
 use incremental::{BranchColumns, SharedPart, Source, ViewPlan};
-use std::{collections::{BTreeMap, BTreeSet}, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use web::Operation;
 
 /// A family starts by itself only with a view that has so many related ones.

@@ -26,6 +26,11 @@ impl Job for Confirmation {
 
         let engine = relations.service.engine.current();
         let mut notes = Vec::new();
+        for (relation, source) in engine.objects().sources() {
+            if source.rows.drops_offsets() {
+                notes.push(dropped_offsets_note(relation));
+            }
+        }
         for view in engine.objects().relations.values() {
             if Box::pin(publishes_partial_result(relations, view)).await {
                 notes.push(withholding_note(view));
@@ -49,6 +54,16 @@ async fn publishes_partial_result(relations: &Relations, view: &Relation) -> boo
 
     let status = Box::pin(relations.views.status(definition)).await;
     status.failing_rows > 0
+}
+
+fn dropped_offsets_note(source: &Relation) -> Problem {
+    let what = "keeps dropping the offset of a time in its `timestamp` columns, which a new source \
+                converts to UTC";
+    let next_step = "if its records have offsets, declare those columns as `timestamptz`";
+    Problem {
+        is_note: true,
+        ..Problem::of(source, what.to_owned(), next_step)
+    }
 }
 
 fn withholding_note(view: &Relation) -> Problem {

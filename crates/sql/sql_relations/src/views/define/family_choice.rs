@@ -59,7 +59,10 @@ impl ViewCreator<'_> {
         let mut others = Vec::from_iter(relatives.definitions().chain(predecessor));
         if wanted.is_none() {
             // Unasked, no view may come to fail for a column that it does not read.
-            others.retain(|it| it.trunk().is_none_or(|trunk| candidate.reads_source_columns_of(trunk)));
+            others.retain(|it| {
+                it.trunk()
+                    .is_none_or(|trunk| candidate.reads_source_columns_of(trunk))
+            });
         }
         let sibling = self.latest_sibling(&candidate, &others, relatives).await?;
 
