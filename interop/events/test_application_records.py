@@ -554,3 +554,34 @@ def test_an_event_keeps_the_partition_of_its_key(topics):
     records = topics.output("alike")
     assert len(records) == 120
     assert all(it.partition() == expected[it.key()] for it in records)
+
+
+@pytest.mark.parametrize("remedy", ["correction", "cast", "format"])
+def test_a_number_that_a_views_topic_cannot_hold_fails_its_row(topics, remedy):
+    def amounts():
+        decode = AvroDeserializer(topics.registry)
+        values = [it.value() for it in read(topics.kafka, view) if it.value()]
+        rows = [json.loads(it) if it[0] else decode(it, context(view)) for it in values]
+        return [it["amount"] for it in rows]
+
+    table, view = f"coins_{remedy}", f"held_{remedy}"
+    define = f"CREATE OR REPLACE MATERIALIZED VIEW {view} WITH (value_format = 'avro') AS SELECT"
+    topics.run(f"CREATE TABLE {table} (id int PRIMARY KEY, amount numeric)")
+    topics.run(f"INSERT INTO {table} VALUES (1, 5)")
+    topics.run(f"{define} id, amount FROM {table}")
+
+    topics.run(f"UPDATE {table} SET amount = 25e21")
+    with pytest.raises(psycopg.DataError, match='"amount" is too large'):
+        topics.output(view)
+    assert amounts() == [5]
+
+    statement, amount = {
+        "correction": (f"UPDATE {table} SET amount = 6", 6),
+        "cast": (f"{define} id, amount::numeric(40, 16) AS amount FROM {table}", 25 * 10**21),
+        "format": (f"ALTER MATERIALIZED VIEW {view} SET (value_format = 'json')", 25 * 10**21),
+    }[remedy]
+    if remedy == "cast":
+        topics.registry.set_compatibility(f"{view}-value", "NONE")
+    topics.run(statement)
+    topics.output(view)
+    assert amounts() == [5, amount]

@@ -2,6 +2,7 @@
 use super::{
     rejections::RejectionJob,
     report::BadRecords,
+    results::Failure,
     sink::{Resumption, SinkJob},
 };
 use client::{TopicPartition, admin::IsolationLevel};
@@ -107,6 +108,9 @@ pub trait TopicEncoder: Send + Sync {
     /// Returns the record's value. It counts in `unfit` the values that a reader may get as
     /// NULL, because they are too large.
     fn value(&self, row: &[Value], unfit: &mut i64) -> Result<Vec<u8>, BoxError>;
+
+    /// Returns why that value has NULL in the place of a number, if it has.
+    fn misfit(&self, row: &[Value]) -> Option<query::Error>;
 }
 
 /// Whose topic a job writes.
@@ -134,6 +138,23 @@ impl ViewJob {
     /// Whether an error must keep its changes from its topic.
     pub(crate) fn withholds_results(&self) -> bool {
         !self.plan.emits() && self.is_upgrade_confirmed.load(Relaxed) && !self.has_chosen_skipping()
+    }
+
+    /// Returns the failure of a row that its view's topic cannot hold. The row is in the result log
+    /// all the same, so that an edit in place can give it another type.
+    pub(crate) fn misfit(&self, row: &[Value]) -> Option<Failure> {
+        let Destination::View(codec) = &self.destination else {
+            return None;
+        };
+        let error = codec.misfit(row)?;
+
+        let fails = self.withholds_results() && !self.skips_errors && !self.is_frozen;
+        fails.then(|| Failure {
+            code: error.code().0.to_owned(),
+            message: error.message().to_owned(),
+            count: 1,
+            is_warning: false,
+        })
     }
 
     /// Returns how far an earlier generation has emitted the events of a source.

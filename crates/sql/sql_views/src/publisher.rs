@@ -121,13 +121,8 @@ impl Publisher {
             return Ok(());
         }
 
-        // A row that a sink can write or delete ends the failure of its earlier value.
-        if self.failing_rows > 0 && job.sink().is_some() && change.key.starts_with(&[ROW]) {
-            let key = unwritable_key(change.key);
-            if context.get(&Area::Failures.key(0, &key))?.is_some() {
-                let deletion = failure_change(&key, None::<&Failure>);
-                self.accept(job, &deletion, is_final, context)?;
-            }
+        if change.key.starts_with(&[ROW]) {
+            self.end_unwritable(job, change.key, is_final, context)?;
         }
 
         let is_next = is_final && !self.has_staged;
@@ -147,6 +142,26 @@ impl Publisher {
 
         self.stage_pending(context)?;
         self.stage(bytes, context)
+    }
+
+    /// Ends the failure of a row whose earlier value did not fit the topic, if it has one.
+    fn end_unwritable(
+        &mut self,
+        job: &ViewJob,
+        row_key: &[u8],
+        is_final: bool,
+        context: &mut Context<'_, '_>,
+    ) -> Result<()> {
+        if self.failing_rows <= 0 {
+            return Ok(());
+        }
+
+        let key = unwritable_key(row_key);
+        if context.get(&Area::Failures.key(0, &key))?.is_none() {
+            return Ok(());
+        }
+        let deletion = failure_change(&key, None::<&Failure>);
+        self.accept(job, &deletion, is_final, context)
     }
 
     /// Moves the changes from memory to the store. It must precede each commit.

@@ -39,7 +39,7 @@ pub(crate) fn record_key(record: &str) -> Vec<u8> {
     FailureOrigin::Operator.key(format!("@{record}").as_bytes())
 }
 
-/// Returns the key of the failure of a row that a sink cannot write. `row_key` is that in the log.
+/// Returns the key of the failure of a row that its topic cannot hold. `row_key` is that in the log.
 pub(crate) fn unwritable_key(row_key: &[u8]) -> Vec<u8> {
     FailureOrigin::Operator.key(&[&b"!"[..], row_key].concat())
 }

@@ -411,9 +411,17 @@ impl Sink for StageSink<'_> {
             }
             Output::Row { key, old, new } => {
                 *self.result_bytes += size_of_row(new.as_deref()) - size_of_row(old.as_deref());
-                match self.row_change(&key, new.as_deref()).map_err(host_error)? {
-                    Some(change) => change,
-                    None => return Ok(()),
+                let Some(change) = self.row_change(&key, new.as_deref()).map_err(host_error)? else {
+                    return Ok(());
+                };
+                match new.as_deref().and_then(|row| self.job.misfit(row)) {
+                    None => change,
+                    // The change of a row ends its earlier failure, so it must come first.
+                    Some(failure) => {
+                        self.bytes += change.len();
+                        self.exchange.add_result(&change);
+                        failure_change(&unwritable_key(&row_key(&key)), Some(&failure))
+                    }
                 }
             }
             Output::Event(row) => {

@@ -12,7 +12,7 @@ use crate::{
     target::Topic,
 };
 use incremental::ViewPlan;
-use query::{Value, Zone};
+use query::{SqlState, Value, Zone};
 use schema::{
     Codec,
     data::{Schema, Value as Datum},
@@ -97,6 +97,22 @@ impl PublicCodec {
         let columns = self.layout.keys.iter().map(|it| it.read(key, &self.zone));
         let values: Option<Vec<Datum>> = columns.collect();
         self.keys.write(&values.ok_or(Error::UnfitKey)?)
+    }
+
+    /// Returns why the record of a row has NULL in the place of a number, if it has. The error quotes
+    /// nothing, because the readers of the views above get it too.
+    pub fn misfit(&self, row: &[Value]) -> Option<query::Error> {
+        if matches!(self.values, ValueWriter::Exact(_)) {
+            return None;
+        }
+
+        let column = self.layout.values.iter().find(|it| it.overflows(row))?;
+        let Field { name, kind } = &column.field;
+        let message = format!(
+            "a value of \"{name}\" is too large for {kind}, which is its type in the view's topic; \
+             cast it to a wider numeric(p, s)"
+        );
+        Some(query::Error::new(SqlState::DATA_EXCEPTION, message))
     }
 
     /// Counts the values in `unfit` that Connect's types cannot hold. They are NULL in a topic with

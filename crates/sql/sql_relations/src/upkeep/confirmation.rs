@@ -53,7 +53,8 @@ async fn publishes_partial_result(relations: &Relations, view: &Relation) -> boo
     }
 
     let status = Box::pin(relations.views.status(definition)).await;
-    status.failing_rows > 0
+    let has_lost_numbers = status.unfit_values > 0 && !definition.formats.has_exact_values;
+    status.failing_rows > 0 || has_lost_numbers
 }
 
 fn dropped_offsets_note(source: &Relation) -> Problem {

@@ -5,7 +5,7 @@ use crate::{
     job::{Destination, ViewJob},
     results::{
         DetailedFailure, FAILURE, FailureOrigin, LoggedRow, ROW, ResultChange, failed_record,
-        failure_change, withheld_public_key,
+        failure_change, unwritable_key, withheld_public_key,
     },
     store::{Context, successor},
 };
@@ -52,7 +52,7 @@ impl Publisher {
     }
 
     fn stage_row(
-        &self,
+        &mut self,
         job: &ViewJob,
         (key, old): (&[u8], LoggedRow<'_>),
         unfit_values: &mut i64,
@@ -75,7 +75,15 @@ impl Publisher {
             public_key: &public_key,
             public_value: &codec.value(&row, unfit_values).map_err(Error::Unwritable)?,
         };
-        Ok(context.put(&staged_key, &change.to_bytes())?)
+        context.put(&staged_key, &change.to_bytes())?;
+
+        // Other columns or formats can hold a row that did not fit, and the reverse.
+        self.end_unwritable(job, key, false, context)?;
+        let Some(failure) = job.misfit(&row) else {
+            return Ok(());
+        };
+        let failure = failure_change(&unwritable_key(key), Some(&failure));
+        self.accept(job, &failure, false, context)
     }
 
     /// Deletions come first, because a new row can have the public key of another old one.
@@ -95,6 +103,7 @@ impl Publisher {
 
         if new.value.is_empty() {
             context.delete(&staged_key)?;
+            self.end_unwritable(job, key, false, context)?;
         }
         if new.value.is_empty() || new.public_key != old.public_key {
             let gone = new.value.is_empty().then_some(key);

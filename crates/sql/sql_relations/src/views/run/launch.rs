@@ -363,4 +363,8 @@ impl TopicEncoder for ViewEncoder {
     fn value(&self, row: &[Value], unfit: &mut i64) -> std::result::Result<Vec<u8>, BoxError> {
         Ok(self.0.value(row, unfit)?)
     }
+
+    fn misfit(&self, row: &[Value]) -> Option<query::Error> {
+        self.0.misfit(row)
+    }
 }
