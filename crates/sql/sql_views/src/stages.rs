@@ -411,7 +411,8 @@ impl Sink for StageSink<'_> {
             }
             Output::Row { key, old, new } => {
                 *self.result_bytes += size_of_row(new.as_deref()) - size_of_row(old.as_deref());
-                let Some(change) = self.row_change(&key, new.as_deref()).map_err(host_error)? else {
+                let Some(change) = self.row_change(&key, new.as_deref()).map_err(host_error)?
+                else {
                     return Ok(());
                 };
                 match new.as_deref().and_then(|row| self.job.misfit(row)) {

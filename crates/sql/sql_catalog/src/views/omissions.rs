@@ -6,6 +6,15 @@ use crate::{
 
 /// These count only when a topic is created, or the server has chosen them.
 const LASTING_OPTIONS: [&str; 4] = ["kafka_topic", "topic", "replicas", "connector"];
+/// A sink into Kafka keeps these; see [`super::sink_formats`].
+const KEPT_FORMATS: [&str; 6] = [
+    "format",
+    "key_format",
+    "schema",
+    "schema_message",
+    "key_schema",
+    "key_schema_message",
+];
 
 /// Returns a warning with both values for each omitted option.
 pub fn warnings(old: &ViewQuery, view: &Relation) -> Vec<String> {
@@ -16,7 +25,8 @@ pub fn warnings(old: &ViewQuery, view: &Relation) -> Vec<String> {
     for (option, before) in &old.options {
         let option = option.to_ascii_lowercase();
         let is_lasting = LASTING_OPTIONS.contains(&option.as_str())
-            || (view.is_unlisted() && option == "partitions");
+            || (view.is_unlisted() && option == "partitions")
+            || (view.is_kafka_sink() && KEPT_FORMATS.contains(&option.as_str()));
         if is_lasting || before.is_empty() || new.option(&option).is_some() {
             continue;
         }
@@ -36,9 +46,8 @@ pub fn warnings(old: &ViewQuery, view: &Relation) -> Vec<String> {
 
 fn default_of<'a>(option: &str, view: &'a Relation) -> Option<&'a str> {
     match option {
-        "format" if view.is_unlisted() => declared::SINK_FORMAT.default,
-        "format" => declared::VIEW_FORMAT.default,
         _ if view.is_unlisted() => None,
+        "format" => declared::VIEW_FORMAT.default,
         "key_format" | "value_format" => view
             .query
             .option("format")
