@@ -7,14 +7,14 @@ use super::{
     Command,
     settings::{COLLECT_LIMITS, REOPENS_SESSIONS},
 };
-use crate::{
-    catalog::relation::{Relation, ViewQuery},
-    options::statements::REMOVED_LATE_AFTER,
-};
+use crate::catalog::relation::{Relation, ViewQuery};
 use std::collections::BTreeMap;
 
 const HAS_COLLECT_LIMITS: &str = "mainstem.collect.limits";
 pub const CLOSES_SESSIONS: &str = "mainstem.closes.sessions";
+
+/// An option of views and sinks up to release 0.5.0.
+pub(crate) const REMOVED_LATE_AFTER: &str = "late_after";
 
 const OLD_DEFAULTS: &[OldDefault] = &[
     OldDefault {

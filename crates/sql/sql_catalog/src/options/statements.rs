@@ -1,5 +1,6 @@
 //! Which statement has which options, in the order in which its hint lists them.
 use super::{Declaration, declared, enumeration, invalid, repeated, values::Given, with_alias};
+use crate::engine::old_defaults::REMOVED_LATE_AFTER;
 use query::{
     Error, Result,
     definition::{CreateView, Kind},
@@ -75,9 +76,6 @@ statements! {
     FIREBASE_SINK: ConnectorSink = [URL, CREDENTIALS];
     SNOWFLAKE_SINK: ConnectorSink = [URL, USER, PRIVATE_KEY, DATABASE, SCHEMA, ROLE];
 }
-
-/// An option of views and sinks up to release 0.5.0.
-pub(crate) const REMOVED_LATE_AFTER: &str = "late_after";
 
 /// Every sink with a connector has these after its own.
 pub(super) const DELIVERY_OPTIONS: &[&Declaration] = &[
