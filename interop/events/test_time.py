@@ -122,6 +122,23 @@ def test_a_row_is_late_only_after_its_window(dev):
         sink(dev, "plain", query + CLOSE, ", late_after = 'window'")
 
 
+def test_a_row_counts_in_those_of_its_windows_that_are_open(dev):
+    query = (
+        "SELECT window_end, count(*) AS n FROM HOP(hops, at, '1 minute', '3 minutes') GROUP BY 1"
+    )
+    source(dev, "hops")
+    dev.query(f"CREATE MATERIALIZED VIEW hopping AS {query}")
+    sink(dev, "hopped", query + CLOSE)
+    send(dev, "hops", [("a", it) for it in (10, 70, 20, 9000)])
+
+    expected = [(60, 1), (120, 3), (180, 3), (240, 1)]
+    assert [(second_of(it["window_end"]), it["n"]) for it in output(dev, "hopped")] == expected
+    dev.query("FLUSH hopping")
+    found = dev.query("SELECT * FROM public.hopping ORDER BY 1 LIMIT 4")
+    assert [(second_of(end), n) for end, n in found] == expected
+    assert len(dev.query("SHOW LATE ROWS FROM hopping")) == 1
+
+
 def test_a_total_without_windows_has_every_row(dev):
     source(dev, "beats")
     dev.query(

@@ -31,6 +31,9 @@ SETUP = [
     RETURN length(haystack) - length(replace(haystack, letter, ''))""",
 ]
 
+# A partition and an offset.
+Place = tuple[int, int]
+
 HOUR = 3600
 MONTH_HOURS = 732
 PARTITIONS = 2
@@ -116,15 +119,17 @@ def kill(server: SqlServer, *, loses_folder: bool) -> None:
     server.start()
 
 
-def late_rows(year: Year, view: str, source: TimedSource) -> list[tuple[int, int]]:
-    """Returns the partition and the offset of each row that a view has left out."""
+def late_rows(year: Year, view: str, source: TimedSource) -> list[tuple[Place, str]]:
+    """Returns where each late row of a view was, and the watermark that it has missed."""
     listed = year.server.query(f"SHOW LATE ROWS FROM {view}")
-    return [(int(row[1]), int(row[2])) for row in listed if row[0] == source.name]
+    return [((int(row[1]), int(row[2])), row[4]) for row in listed if row[0] == source.name]
 
 
 @pytest.mark.parametrize("name", QUERIES)
 def test_a_view_equals_the_batch(year: Year, postgres: Server, name: str) -> None:
-    batch = in_standard_sql(QUERIES[name])
+    # A late row of HOP still counts in its open windows.
+    hops = "HOP(bids" in QUERIES[name]
+    batch = in_standard_sql(QUERIES[name], "closed_until" if hops else "NULL")
     if "EMIT ON WINDOW CLOSE" in QUERIES[name]:
         watermark = min(year.sources["bids"].latest.values()) - LATENESS
         batch = f"SELECT * FROM ({batch}) windows WHERE window_end <= '{watermark}'"
@@ -133,8 +138,12 @@ def test_a_view_equals_the_batch(year: Year, postgres: Server, name: str) -> Non
     with postgres.connect() as connection, connection.transaction(force_rollback=True):
         for source in year.sources.values():
             late = late_rows(year, name, source)
-            assert set(late) <= source.overdue.keys()
-            counted = [row for place, row in source.overdue.items() if place not in late]
+            places = {place for place, _ in late}
+            assert places <= source.overdue.keys()
+            counted = [row for place, row in source.overdue.items() if place not in places]
+            if hops:
+                connection.execute(f"ALTER TABLE {source.name} ADD closed_until timestamptz")
+                counted += [source.overdue[place] | {"closed_until": it} for place, it in late]
             connection.execute(*source.insertion(counted))
         expected = connection.execute(batch).fetchall()
 
@@ -145,7 +154,7 @@ def test_a_view_equals_the_batch(year: Year, postgres: Server, name: str) -> Non
 @pytest.mark.parametrize("name", ["q0", "q5"])
 def test_each_late_row_is_kept_once(year: Year, name: str) -> None:
     bids = year.sources["bids"]
-    late = late_rows(year, name, bids)
+    late = [place for place, _ in late_rows(year, name, bids)]
     assert late
     assert statuses(year.server.http)[name]["lateRows"] == len(late) == len(set(late))
 

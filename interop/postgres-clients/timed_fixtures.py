@@ -23,8 +23,11 @@ def at(seconds: float) -> datetime:
     return START + timedelta(seconds=seconds)
 
 
-def in_standard_sql(query: str) -> str:
-    """Spells windows out by their definition. Over finite input, the other clauses mean nothing."""
+def in_standard_sql(query: str, closed_until: str = "NULL") -> str:
+    """Spells windows out by their definition. Over finite input, the other clauses mean nothing.
+
+    A row is in no window that ends by the expression `closed_until`.
+    """
 
     def spelled_out(match: re.Match[str]) -> str:
         relation, time, *lengths = (part.strip() for part in match[1].split(","))
@@ -32,7 +35,7 @@ def in_standard_sql(query: str) -> str:
         return f"""(SELECT *, window_start + {size} AS window_end
             FROM {relation}, generate_series(
                 date_bin({slide}, {time}, '1970-01-01'), {time} - {size}, -{slide}) window_start
-            WHERE {time} < window_start + {size}) AS {match[2] or relation}"""
+            WHERE greatest({time}, {closed_until}) < window_start + {size}) AS {match[2] or relation}"""
 
     query = re.sub(r"EMIT ON WINDOW CLOSE|FOR SYSTEM_TIME AS OF PROCTIME\(\)", "", query)
     return WINDOWS.sub(spelled_out, query)

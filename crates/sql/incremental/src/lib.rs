@@ -64,7 +64,7 @@ pub use query::algebra::{Source, encode_key, encode_row};
 pub use row_names::{ROW_ID_PREFIX, row_id};
 pub use screen::Screen;
 pub use source_filter::SourceFilter;
-pub use subtask::{KeptRows, Subtask};
+pub use subtask::{KeptRows, StreamRow, Subtask};
 pub use ticks::{TickMessage, Ticks};
 pub use watermarks::{
     Arrival, ClockRule, EMPTY_IDLE_TIMEOUT_MICROS, Holder, SourceClock, TimeSpread, WatermarkRules,

@@ -71,6 +71,24 @@ pub struct Subtask {
     max_memory_bytes: usize,
 }
 
+/// A new row of a stream.
+#[derive(Clone, Debug, Default)]
+pub struct StreamRow {
+    /// Those of [`Source::columns`](crate::Source::columns), or what a [`Screen`] has made of them.
+    pub values: Vec<Value>,
+    /// It is left out of so many of its first windows. Only
+    /// [`OpenWindows::closed_before_open`](crate::OpenWindows::closed_before_open) may give it any.
+    pub closed_windows: i64,
+}
+
+impl StreamRow {
+    fn into_change(self) -> Change {
+        let mut change = Change::new(self.values, 1);
+        change.cursor.count = self.closed_windows;
+        change
+    }
+}
+
 struct Node {
     operator: Box<dyn Operator>,
     readers: Vec<Port>,
@@ -180,8 +198,13 @@ impl Subtask {
         self.worklist.queues[0].push_back(Change::new(row, weight));
     }
 
+    /// Queues a row of the stage's source, if that is a stream.
+    pub fn push_stream_row(&mut self, row: StreamRow) {
+        self.worklist.queues[0].push_back(row.into_change());
+    }
+
     /// Queues the results of [`Screen::apply`], which need not take those steps again.
-    pub fn push_screened(&mut self, screen: &Screen, rows: Vec<Vec<Value>>) {
+    pub fn push_screened(&mut self, screen: &Screen, rows: Vec<StreamRow>) {
         let writer = self
             .nodes
             .iter()
@@ -191,9 +214,9 @@ impl Subtask {
             .readers
             .clone();
         for (reader, rows) in readers.iter().zip(repeat_n(rows, readers.len())) {
-            let addressed = |row| Change {
+            let addressed = |row: StreamRow| Change {
                 port: reader.index,
-                ..Change::new(row, 1)
+                ..row.into_change()
             };
             self.worklist.queues[reader.node].extend(rows.into_iter().map(addressed));
             self.nodes[reader.node].has_new_batch = true;

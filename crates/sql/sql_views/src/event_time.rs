@@ -216,18 +216,19 @@ impl EventTime {
         }
     }
 
-    /// Returns whether a row of a stream is on time. [`Self::keep_late_rows`] must follow.
+    /// Returns the number of a row's windows that have closed, or `None` if it counts in no result.
+    /// [`Self::keep_late_rows`] must follow.
     pub(crate) fn admit(
         &mut self,
         source: usize,
         (partition, record): (i32, &InputRecord),
         row: &[Value],
-    ) -> bool {
+    ) -> Option<i64> {
         let (Some(timed), Some(column)) = (
             self.job.event_time.sources.get(&source),
             self.job.plan.sources()[source].event_time,
         ) else {
-            return true;
+            return Some(0);
         };
 
         let time_micros = (!row[column].is_null()).then(|| row[column].as_int());
@@ -240,20 +241,21 @@ impl EventTime {
         let clock = self.clocks.entry(source).or_default();
         if !self.open_windows.can_close(source) {
             clock.note(arrival, &timed.rules);
-            return true;
+            return Some(0);
         }
 
         let has_open_window = |time, limit| self.open_windows.contain(source, time, limit);
         if clock.admit_excusing(arrival, &timed.rules, has_open_window) {
-            return true;
+            return Some(0);
         }
 
+        let limit = clock.limit(partition, &timed.rules);
         let late = LateRecord {
             topic: self.job.sources[source].topic.clone(),
             partition,
             offset: record.offset,
             time_micros,
-            watermark_micros: clock.limit(partition, &timed.rules),
+            watermark_micros: limit,
         };
         // The copy has no headers, where the id of its schema may have been.
         let value = record
@@ -261,7 +263,8 @@ impl EventTime {
             .with_schema_ids_in_front(false, timed.has_schema_ids)
             .value;
         self.late.push((late, value));
-        false
+        self.open_windows
+            .closed_before_open(source, time_micros?, limit?)
     }
 
     /// Writes the late records of a source to their topic, and tells the readers of the view.

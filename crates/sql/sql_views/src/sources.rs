@@ -29,6 +29,7 @@ use super::{
     trunk_log::BranchPosition,
 };
 use client::partition_for_key;
+use incremental::StreamRow;
 use query::{SqlState, Value};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -361,7 +362,7 @@ impl Sources {
             match &self.screens[source] {
                 Some(screen) if self.job.sink().is_some() => subtask.push_screened(screen, rows),
                 _ => subtask.push_all(&mut rows, context, |row, subtask, _| {
-                    subtask.push_source(std::mem::take(row), 1);
+                    subtask.push_stream_row(std::mem::take(row));
                     Ok(())
                 })?,
             }
@@ -446,7 +447,7 @@ impl Sources {
         partition: i32,
         records: &[InputRecord],
         exchange: &mut Exchange,
-    ) -> Result<Vec<Vec<Value>>> {
+    ) -> Result<Vec<StreamRow>> {
         let job = Arc::clone(&self.job);
         let places = records.iter().map(|record| Place {
             source,
@@ -489,7 +490,7 @@ impl Sources {
                         continue;
                     };
                     if takes_origins {
-                        row.insert(0, place.to_origin(keeps_values));
+                        row.values.insert(0, place.to_origin(keeps_values));
                     }
                     rows.push(row);
                 }
@@ -503,7 +504,7 @@ impl Sources {
         place: Place<'_>,
         decoded: Decoded,
         exchange: &mut Exchange,
-    ) -> Result<Option<Vec<Value>>> {
+    ) -> Result<Option<StreamRow>> {
         self.note_correction(place.source, &decoded, exchange);
         if let Some(fault) = decoded.fault
             && !self.is_replaying
@@ -525,11 +526,13 @@ impl Sources {
             Some(SourceRow::Append(row)) => {
                 self.read_times
                     .note(place.source, (place.partition, place.record.offset), &row);
-                let is_on_time =
-                    self.event_time
-                        .admit(place.source, (place.partition, place.record), &row);
-                if is_on_time {
-                    return self.screen(place, row, exchange);
+                let record = (place.partition, place.record);
+                if let Some(closed_windows) = self.event_time.admit(place.source, record, &row) {
+                    let screened = self.screen(place, row, exchange)?;
+                    return Ok(screened.map(|values| StreamRow {
+                        values,
+                        closed_windows,
+                    }));
                 }
             }
 

@@ -31,9 +31,20 @@ impl Operator for Map {
         let row = &mut change.row;
         let mapped = map_row(&self.expressions, row, &mut self.spare, context.evaluator);
         if context.check(mapped, row, change.weight)?.is_some() {
-            context.emit(take(row), change.weight);
+            pass_on(change, context);
         }
         Ok(Progress::Done)
+    }
+}
+
+/// Emits the row of a change. Its [closed windows](crate::StreamRow::closed_windows) go with it, as
+/// the number of rows that the next [`Expand`] has generated already.
+fn pass_on(change: &mut Change, context: &mut Context<'_>) {
+    context.emit(take(&mut change.row), change.weight);
+    if change.cursor.count > 0
+        && let Some(emitted) = context.output.last_mut()
+    {
+        emitted.cursor.count = change.cursor.count;
     }
 }
 
@@ -64,7 +75,7 @@ impl Operator for Filter {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         let passes = context.evaluator.satisfies(&self.0, &mut change.row);
         if context.check(passes, &change.row, change.weight)? == Some(true) {
-            context.emit(take(&mut change.row), change.weight);
+            pass_on(change, context);
         }
         Ok(Progress::Done)
     }

@@ -70,7 +70,14 @@ impl ViewPlan {
         };
         let steps = self.0.layout.steps.iter();
         let operations = steps.map(|step| (operation(step), step.inputs.clone()));
+        self.frontiers_of(operations.collect())
+    }
 
+    /// Returns the frontier of each column of some of its operations, which come with their inputs.
+    pub(super) fn frontiers_of(
+        &self,
+        operations: Vec<(Operation, Vec<usize>)>,
+    ) -> Vec<Vec<Option<Frontier>>> {
         let mut sources = self.sources().to_vec();
         for (
             index,
@@ -87,7 +94,7 @@ impl ViewPlan {
                 *event_time = event_time.map(|column| column + 1);
             }
         }
-        frontiers_of(operations.collect(), &sources, self.zone())
+        frontiers_of(operations, &sources, self.zone())
     }
 }
 

@@ -3,15 +3,27 @@
 //! Operators know a watermark only through their frontiers. A frontier that is rounded to windows has
 //! the same value for all times in a window. So no operator can tell a row of the open window from one
 //! that is on time. A source without any frontier closes and frees nothing, so all its rows count.
-use super::ViewPlan;
-use query::algebra::{Frontier, RowEvaluator};
+//!
+//! With `HOP`, the first windows of a row can have closed while the later ones are open. Such a row
+//! carries their number to the step that repeats it for each window, which leaves them out.
+use super::{StepKind, ViewPlan};
+use query::algebra::{Frontier, Operation, RowEvaluator};
 
 /// Tells whether the windows of a row are open.
 #[derive(Debug)]
 pub struct OpenWindows {
     /// For each source, the frontiers that follow its watermark.
     frontiers: Vec<Vec<Frontier>>,
+    /// For each source, the windows of `HOP`, if its time closes nothing else.
+    hops: Vec<Option<Hop>>,
     evaluator: RowEvaluator,
+}
+
+#[derive(Debug, PartialEq)]
+struct Hop {
+    /// It turns a time into the start of its first window.
+    first_start: Frontier,
+    slide_micros: i64,
 }
 
 impl OpenWindows {
@@ -33,6 +45,26 @@ impl OpenWindows {
                 .is_some_and(|(own, first)| own >= first)
         })
     }
+
+    /// For a row that they do not [contain](Self::contain): returns how many of its windows have
+    /// closed, if it has later ones that are open.
+    pub fn closed_before_open(
+        &mut self,
+        source: usize,
+        time_micros: i64,
+        watermark_micros: i64,
+    ) -> Option<i64> {
+        let hop = self.hops[source].as_ref()?;
+        let mut first_start = |time| {
+            let times = vec![Some(time); source + 1];
+            hop.first_start.at(&times, &mut self.evaluator)
+        };
+        let own = first_start(time_micros)?;
+        let first_open = first_start(watermark_micros).filter(|start| *start <= time_micros)?;
+
+        let gap = first_open.checked_sub(own).filter(|gap| *gap > 0)?;
+        Some((gap - 1) / hop.slide_micros + 1)
+    }
 }
 
 impl ViewPlan {
@@ -42,8 +74,54 @@ impl ViewPlan {
             frontiers: (0..self.sources().len())
                 .map(|source| self.frontiers_for(source))
                 .collect(),
+            hops: (0..self.sources().len())
+                .map(|source| self.hop_of(source))
+                .collect(),
             evaluator: self.evaluator(usize::MAX),
         }
+    }
+
+    /// Returns `None` unless each row of a source goes straight into the same windows of `HOP`, and
+    /// all that its watermark closes follows their bounds.
+    fn hop_of(&self, source: usize) -> Option<Hop> {
+        self.sources()[source].event_time?;
+        let scan = StepKind::Compute(Operation::Scan(source));
+        let first = self.0.layout.steps.iter().position(|it| it.kind == scan)?;
+        let hop = self.hop_after(first, &[(Operation::Scan(source), Vec::new())])?;
+
+        let frontiers = self.frontiers_for(source);
+        let follows_windows = frontiers.iter().all(|it| it.moves_with(&hop.first_start));
+        follows_windows.then_some(hop)
+    }
+
+    /// Returns the windows in which all ways from a step end. `path` leads from the scan to that step.
+    fn hop_after(&self, step: usize, path: &[(Operation, Vec<usize>)]) -> Option<Hop> {
+        let steps = self.0.layout.steps.iter().enumerate();
+        let mut hops = Vec::new();
+        for (index, reader) in steps.filter(|(_, it)| it.inputs.contains(&step)) {
+            let StepKind::Compute(operation) = &reader.kind else {
+                return None;
+            };
+            let mut longer = path.to_vec();
+            longer.push((operation.clone(), vec![path.len() - 1]));
+
+            if matches!(operation, Operation::Map(_) | Operation::Filter(_)) {
+                hops.push(self.hop_after(index, &longer)?);
+                continue;
+            }
+
+            // The start of the window follows the columns of the input.
+            let slide_micros = operation.slide_micros()?;
+            let mut columns = self.frontiers_of(longer);
+            let mut output = columns.pop()?;
+            hops.push(Hop {
+                first_start: output.get_mut(columns.last()?.len())?.take()?,
+                slide_micros,
+            });
+        }
+
+        let hop = hops.pop()?;
+        hops.iter().all(|it| *it == hop).then_some(hop)
     }
 
     /// Returns all that its operators and its readers derive from the watermark of a source.

@@ -280,6 +280,23 @@ fn no_row_is_excused_that_would_change_a_closed_result() {
 }
 
 #[test]
+fn a_row_of_hop_skips_only_its_closed_windows() {
+    let closed = |sql: &str, time: i64| {
+        let mut windows = Database::default().plan(sql, 1).unwrap().open_windows();
+        windows.closed_before_open(0, time * SECOND, 61 * SECOND)
+    };
+
+    // The first open window is that from 56 to 62.
+    let sql = "SELECT window_end, count(*) FROM HOP(asks, t, '2 s', '6 s') WHERE n > 0 GROUP BY 1";
+    assert_eq!(closed(sql, 59), Some(1));
+    assert_eq!(closed(sql, 56), Some(2));
+    assert_eq!(closed(sql, 55), None);
+
+    let by_time = "SELECT t, count(*) FROM HOP(asks, t, '2 s', '6 s') GROUP BY 1";
+    assert_eq!(closed(by_time, 59), None);
+}
+
+#[test]
 fn a_total_without_windows_closes_nothing() {
     let sql = "SELECT n, count(*) FROM asks GROUP BY 1";
     let plan = Database::default().plan(sql, 1).unwrap();

@@ -376,6 +376,22 @@ fn range_start(function: &Expr) -> Option<usize> {
     start.slot().filter(|_| reads_only_frame && is_trailing)
 }
 
+impl Operation {
+    /// Returns the microseconds between the times for which it repeats each row, as `HOP` does.
+    pub fn slide_micros(&self) -> Option<i64> {
+        let Self::Expand(calls) = self else {
+            return None;
+        };
+        let [Expression(call)] = calls.as_slice() else {
+            return None;
+        };
+
+        series_start(call)?;
+        let step = interval_of(&call.operands[2])?;
+        (step.months == 0 && step.days == 0 && step.micros > 0).then_some(step.micros)
+    }
+}
+
 /// Returns the first value of an ascending series of times, as `HOP` makes.
 fn series_start(call: &Expr) -> Option<&Expr> {
     let [start, _, step] = call.operands.as_slice() else {
