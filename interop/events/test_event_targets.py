@@ -257,6 +257,31 @@ def test_a_query_that_updates_keeps_a_table_equal(dev: Dev, postgres: Server, cl
     until_matches(lambda: own_topics(dev, clicks), [])
 
 
+def test_a_total_of_a_stream_stops_its_table_while_it_lacks_a_record(
+    dev: Dev, postgres: Server, clicks: str
+) -> None:
+    define = f"""CREATE OR REPLACE SINK {clicks} FROM (SELECT sum(12 / id) AS total FROM {clicks})
+        INTO JDBC (url = '{postgres.url}'{{}})"""
+    total = f"SELECT total FROM {clicks}"
+    dev.query(define.format(""))
+    await_rows(postgres, total, [(24,)])
+
+    dev.produce(clicks, ['{"id": "many"}'])
+    await_status(dev, clicks, "do not fit their source")
+    dev.query(f"ALTER SOURCE {clicks} SKIP BAD RECORDS")
+    send(dev, clicks, [12])
+    await_rows(postgres, total, [(25,)])
+
+    send(dev, clicks, [0])
+    await_status(dev, clicks, "division by zero")
+    dev.command("topic", "empty", clicks, "--yes")
+    send(dev, clicks, [6])
+    assert postgres.query(total) == [(25,)]
+
+    dev.query(define.format(", on_error = 'skip'"))
+    await_rows(postgres, total, [(27,)])
+
+
 def test_delivered_events_leave_the_sinks_topic(dev: Dev, clicks: str) -> None:
     with Service() as service:
         dev.query(f"CREATE SINK {clicks} FROM {clicks} INTO HTTP (url = '{service.url}')")

@@ -219,8 +219,7 @@ fn allows_exact_values(scope: &Scope<'_>, running: Option<&Definition>) -> Resul
 
 /// Whether a failing row must stop the table that a connector makes of a sink's query.
 ///
-/// Over a stream it must not, because nobody can correct a record, and the rebuild that skips it may
-/// need expired ones. A stored sink that skips is not rebuilt for this either.
+/// A stored sink that skips is not rebuilt for this.
 fn withholds_table(view: &Relation, plan: &ViewPlan, stored: Option<&Relation>) -> bool {
     let skips_by_default = |old: &Relation| {
         !old.has_chosen_skipping() && old.definition().is_some_and(|it| it.skips_errors)
@@ -228,11 +227,7 @@ fn withholds_table(view: &Relation, plan: &ViewPlan, stored: Option<&Relation>) 
     let keeps_skipping =
         stored.is_some_and(|old| old.query.text == view.query.text && skips_by_default(old));
 
-    view.feeds_connector()
-        && !plan.emits()
-        && !view.has_chosen_skipping()
-        && !keeps_skipping
-        && plan.sources().iter().all(|it| !it.is_append_only)
+    view.feeds_connector() && !plan.emits() && !view.has_chosen_skipping() && !keeps_skipping
 }
 
 /// `make` returns the definition with its warnings. For a plan, it creates no topic.
