@@ -96,7 +96,7 @@ impl NewSink<'_> {
         match source.key_format {
             // A source takes these bytes as they are, but the format text would write them in hex.
             RecordFormat::Text if kinds == [Type::Bytea] => {
-                sink.set_key_format(RecordFormat::Kafka)
+                sink.set_key_format(RecordFormat::Kafka);
             }
             RecordFormat::Text | RecordFormat::Kafka => sink.set_key_format(source.key_format),
             RecordFormat::Avro | RecordFormat::Protobuf | RecordFormat::JsonSchema => {
