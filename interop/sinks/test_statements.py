@@ -2,13 +2,15 @@
 
 import json
 from collections.abc import Callable
+from pathlib import Path
 
 import psycopg
 import pytest
 from sinks import await_finding, await_rows, await_status, execute, results
 
 from suitekit.ports import free_port
-from suitekit.servers import Dev, Server
+from suitekit.processes import run
+from suitekit.servers import MAINSTEM, Dev, Server
 from suitekit.waiting import until_matches
 from suitekit.web import fetch
 
@@ -74,6 +76,32 @@ def test_the_connector_follows_the_catalog(dev: Dev, postgres: Server, name: str
     dev.query(f"DROP TABLE {name} CASCADE")
     until_matches(lambda: json.loads(fetch(connectors)), [])
     assert postgres.query(f"TABLE {name}") == [(2,)]
+
+
+def test_an_edit_of_the_file_resumes_no_paused_sink(
+    dev: Dev, postgres: Server, name: str, tmp_path: Path
+) -> None:
+    def apply(options: str) -> None:
+        path = tmp_path / f"{name}.sql"
+        path.write_text(
+            f"CREATE SINK {name} FROM {name} INTO JDBC (url = '{postgres.url}'{options});"
+        )
+        run(MAINSTEM, "sql", "apply", path, "--url", dev.addresses["sql"])
+
+    execute(dev, f"CREATE TABLE {name} (id int PRIMARY KEY)", f"INSERT INTO {name} VALUES (1)")
+    apply("")
+    await_rows(postgres, f"TABLE {name}", [(1,)])
+    connector = f"{dev.addresses['connect']}/connectors/{name}-sink"
+    fetch(f"{connector}/pause", method="PUT")
+    await_status(dev, name, "paused")
+
+    dev.query(f"INSERT INTO {name} VALUES (2)")
+    apply(", interval_ms = 100")
+    await_status(dev, name, "paused")
+    assert postgres.query(f"TABLE {name}") == [(1,)]
+
+    fetch(f"{connector}/resume", method="PUT")
+    await_rows(postgres, f"TABLE {name} ORDER BY id", [(1,), (2,)])
 
 
 def test_a_views_error_stops_only_its_table(dev: Dev, postgres: Server, name: str) -> None:

@@ -43,6 +43,14 @@ pub struct ManagedStatus {
     pub warnings: Vec<String>,
 }
 
+/// The state in which a person has put a connector.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TargetState {
+    Running,
+    Paused,
+    Stopped,
+}
+
 /// Who has the connector's name in Connect.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Presence {
@@ -162,8 +170,18 @@ impl ConnectorClient<'_> {
     }
 
     /// Creates the connector, unless it exists.
-    pub async fn provide(&self) -> Result<()> {
-        let body = json!({ "name": self.connector.connector_name(), "config": self.settings() });
+    pub async fn provide(&self, state: TargetState) -> Result<()> {
+        let initial_state = match state {
+            TargetState::Running => "RUNNING",
+            TargetState::Paused => "PAUSED",
+            TargetState::Stopped => "STOPPED",
+        };
+        let body = json!({
+            "name": self.connector.connector_name(),
+            "config": self.settings(),
+            "initial_state": initial_state,
+        });
+
         let began = Instant::now();
         loop {
             match self.presence().await? {
@@ -176,6 +194,21 @@ impl ConnectorClient<'_> {
                 response => return success(response).map(drop),
             }
         }
+    }
+
+    /// A missing connector counts as running, because the servers create it so.
+    pub async fn target_state(&self) -> Result<TargetState> {
+        let response = self.send(Method::GET, &self.path("/status"), None).await?;
+        if response.0 == 404 {
+            return Ok(TargetState::Running);
+        }
+
+        let status = success(response)?;
+        Ok(match status["connector"]["state"].as_str() {
+            Some("PAUSED") => TargetState::Paused,
+            Some("STOPPED") => TargetState::Stopped,
+            _ => TargetState::Running,
+        })
     }
 
     /// Gives the connector its present settings. It keeps its position.

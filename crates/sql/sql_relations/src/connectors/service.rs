@@ -1,6 +1,6 @@
 //! Brings the manifests of sinks and the connectors in line with the catalog. Every server does.
 use super::{
-    connect::{ConnectorClient, Presence},
+    connect::{ConnectorClient, Presence, TargetState},
     source_state::{EventWarnings, SourceTables},
 };
 use crate::{relations::tables::journals::StoredTables, views::run::service::MaterializedViews};
@@ -258,7 +258,7 @@ impl ManagedConnectors {
 
             let name = connector.connector_name();
             repairs.created.insert(connector.id, Arc::clone(connector));
-            match client.provide().await {
+            match client.provide(TargetState::Running).await {
                 Ok(()) => tracing::warn!("the connector {name} was missing, and is created again"),
                 Err(error) => tracing::warn!("the connector {name} is missing: {error}"),
             }

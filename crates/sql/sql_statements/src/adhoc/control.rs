@@ -8,7 +8,7 @@ use sql_catalog::{
     catalog::relation::{Relation, RelationId},
     engine::{Engine, object_changes::Edit},
 };
-use sql_relations::relations::tables::transaction::TableTransaction;
+use sql_relations::{connectors::connect::TargetState, relations::tables::transaction::TableTransaction};
 use sql_runtime::{
     request::{
         failure::{Failure, FailureKind},
@@ -50,6 +50,8 @@ pub struct Control {
     /// The materialized views that were flushed since the session's last write, if it has written.
     pub flushed_views: Mutex<Option<BTreeSet<RelationId>>>,
     pub temporary_views: Mutex<Vec<Arc<Relation>>>,
+    /// The states of the connectors that an edit has deleted and will create again, by their names.
+    pub(crate) displaced_connectors: Mutex<BTreeMap<String, TargetState>>,
     pub tables: Mutex<TableTransaction>,
     /// Whether the session has read a granted view, so that warnings must quote no record.
     pub(crate) hides_records: AtomicBool,
@@ -124,6 +126,7 @@ impl Control {
             warnings: Warnings::default(),
             flushed_views: Mutex::default(),
             temporary_views: Mutex::default(),
+            displaced_connectors: Mutex::default(),
             tables: Mutex::default(),
             hides_records: AtomicBool::default(),
             progress: Mutex::default(),

@@ -11,7 +11,7 @@ use sql_catalog::catalog::{
     waiting_sinks::waiting_reason,
 };
 use sql_relations::connectors::{
-    connect::{ConnectorClient, ManagedStatus},
+    connect::{ConnectorClient, ManagedStatus, TargetState},
     source_settings::choice_of,
 };
 use sql_runtime::rights::roles::role_of;
@@ -69,7 +69,10 @@ pub(super) fn release_changed(client: &Client, changes: &[ConnectorChange]) -> R
     for change in changes {
         let Some(old) = &change.before else { continue };
         match &change.after {
-            None => client.control.wait(reach(client, old)?.delete())??,
+            None => {
+                note_pause(client, old, changes)?;
+                client.control.wait(reach(client, old)?.delete())??;
+            }
             Some(new) if new.privileges == old.privileges => {}
             Some(new) => {
                 if let Some(owner) = new.privileges.owner() {
@@ -80,6 +83,22 @@ pub(super) fn release_changed(client: &Client, changes: &[ConnectorChange]) -> R
             }
         }
     }
+    Ok(())
+}
+
+/// An edit gives a copy of tables a new connector, which must not write to a target that a person
+/// has wanted to be left alone. A file may create it in a later command.
+fn note_pause(client: &Client, old: &ManagedConnector, changes: &[ConnectorChange]) -> Result<()> {
+    let name = old.connector_name();
+    let mut created = changes.iter().filter_map(ConnectorChange::created);
+    let may_return = client.access.applies_file || created.any(|it| it.connector_name() == name);
+    if old.is_source() || !may_return {
+        return Ok(());
+    }
+
+    let state = client.control.wait(reach(client, old)?.target_state())??;
+    let displaced = &client.control.displaced_connectors;
+    displaced.lock().insert(name, state);
     Ok(())
 }
 
@@ -125,7 +144,11 @@ fn start(client: &Client, connector: &ManagedConnector) -> Result<()> {
     client
         .control
         .wait(client.relations.connectors.publish())??;
-    client.control.wait(reach(client, connector)?.provide())?
+
+    let displaced = &client.control.displaced_connectors;
+    let earlier = displaced.lock().remove(&connector.connector_name());
+    let state = earlier.unwrap_or(TargetState::Running);
+    client.control.wait(reach(client, connector)?.provide(state))?
 }
 
 /// `SHOW SINKS`.
