@@ -119,6 +119,6 @@ fn replaced_by<'a>(objects: &'a Objects, next: &Definition) -> Option<&'a Relati
     let mut views = objects.relations.values().map(|it| &**it);
     views.find(|view| {
         view.replacement()
-            .is_some_and(|it| it.definition.is_same_generation(next))
+            .is_some_and(|it| it.definition.is_same_revision(next))
     })
 }

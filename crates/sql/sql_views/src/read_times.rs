@@ -1,4 +1,5 @@
-//! Pure: remembers how recent the events before each offset are, for a view of only recent events.
+//! Pure: remembers how recent the events before each offset are, for a view of only recent events
+//! and for a sink whose watermarks free its state.
 //!
 //! When retention has deleted some of them, an edit can then tell that no row needs those. The
 //! newest time so far rises in steps, of which a worker keeps few: many near the present, and fewer
@@ -86,7 +87,7 @@ fn merge_closest(steps: &mut Vec<(i64, i64)>) {
     }
 }
 
-/// Notes the times of each stream whose old events the plan ignores.
+/// Notes the times of each stream whose old events the plan ignores or forgets.
 #[derive(Default)]
 pub(crate) struct TimeTracker {
     /// Each with the position of its time in a row.
@@ -103,7 +104,7 @@ impl TimeTracker {
     ) -> Self {
         let mut streams = Vec::new();
         for (source, stream) in plan.sources().iter().enumerate() {
-            let Some(position) = plan.recency_column(source) else {
+            let Some(position) = plan.noted_time_column(source) else {
                 continue;
             };
             let column = &stream.table.columns[stream.columns[position]].name;

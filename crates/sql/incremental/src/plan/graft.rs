@@ -131,6 +131,11 @@ impl ViewPlan {
     pub fn declared(&self) -> Self {
         match &self.0.graft {
             Some(graft) => Self(Arc::new(graft.declared.clone())),
+            None if self.emits() && !self.0.state_numbers.is_empty() => {
+                let mut plan = self.clone();
+                Arc::make_mut(&mut plan.0).state_numbers.clear();
+                plan
+            }
             None => self.clone(),
         }
     }

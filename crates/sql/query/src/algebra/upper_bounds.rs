@@ -17,6 +17,14 @@ impl Expression {
         upper_bound(&self.0, of_column, evaluator)
     }
 
+    /// Returns the value at which it ends, if it is a call of `generate_series` with a step.
+    pub fn series_end(&self) -> Option<Self> {
+        let (Op::Call(function), [_, end, _]) = (&self.0.op, &self.0.operands[..]) else {
+            return None;
+        };
+        (function.name == "generate_series").then(|| Self(end.clone()))
+    }
+
     /// Whether a condition rejects each row, given the columns that are never false.
     pub fn rejects_all(&self, is_never_false: &dyn Fn(usize) -> bool) -> bool {
         rejects_all(&self.0, is_never_false)

@@ -23,7 +23,8 @@ pub struct Definition {
     /// The same for all generations that share a result log.
     pub id: String,
     pub generation: u64,
-    /// The generation since which equal rows have equal records in the topic.
+    /// The generation since which equal rows have equal records in the topic. For a plan that emits,
+    /// it is the number of the last edit, which may have kept the generation.
     pub layout: u64,
     /// The last layout that did not [extend](Self::extends) the one before. Earlier readers pause.
     pub compatible_since: Option<u64>,
@@ -135,13 +136,19 @@ impl Definition {
         self.id == other.id && self.generation == other.generation
     }
 
-    /// Returns the number in the markers of its rows.
+    /// Whether they are also the same after the changes in place.
+    pub fn is_same_revision(&self, other: &Self) -> bool {
+        self.is_same_generation(other) && self.marker_generation() == other.marker_generation()
+    }
+
+    /// Returns the number of its last edit, which the markers of its rows have.
     pub fn marker_generation(&self) -> u64 {
         match &self.kind {
             DefinitionKind::View {
                 revision: Some(revision),
                 ..
             } => revision.number,
+            DefinitionKind::Events { .. } | DefinitionKind::Retained { .. } => self.layout,
             _ => self.generation,
         }
     }
@@ -170,6 +177,16 @@ impl Definition {
             DefinitionKind::View { .. }
             | DefinitionKind::Member { .. }
             | DefinitionKind::Frozen { .. } => None,
+        }
+    }
+
+    /// Returns the connector that delivers its rows, if it is a part of such a sink.
+    pub fn connector(&self) -> Option<&str> {
+        match &self.kind {
+            DefinitionKind::View { connector, .. } | DefinitionKind::Events { connector, .. } => {
+                connector.as_deref()
+            }
+            _ => None,
         }
     }
 

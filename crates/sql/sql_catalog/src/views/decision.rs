@@ -16,7 +16,10 @@
 //!
 //! Some facts cost the reading of a whole topic, which a statement that changes nothing must not.
 //! So the decision names the next fact that it needs, and the caller asks again with the answer.
-//! A plan that emits has no result to lose, and is not decided here.
+//!
+//! A plan that emits has no result, but its state can have a history too. `decision/events.rs` has
+//! the ways that it can take.
+mod events;
 mod facts;
 mod hints;
 mod history;
@@ -27,7 +30,7 @@ mod revision;
 mod tests;
 
 pub use facts::{Answers, Facts, Publication, Question, Which};
-pub use history::{Loss, deleted_records, lost_lookups};
+pub use history::{Loss, lost_lookups};
 pub use new_branch::NewBranch;
 pub use revision::{has_same_layout, revision_warnings, without_expired_totals};
 
@@ -119,7 +122,12 @@ pub fn decide<'a>(new: &'a NewView, facts: &Facts<'_>) -> Decision<'a> {
         previous,
         facts,
     };
-    decider.decide().unwrap_or_else(|early| early)
+    let decided = if new.plan.emits() {
+        decider.decide_for_events()
+    } else {
+        decider.decide()
+    };
+    decided.unwrap_or_else(|early| early)
 }
 
 fn go<'a>(way: Way, warnings: impl IntoIterator<Item = String>) -> Decision<'a> {

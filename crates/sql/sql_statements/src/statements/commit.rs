@@ -357,8 +357,12 @@ pub fn define(
         view.query.enum_orders = scope.objects().enum_orders(&view, &compiled.enum_orders);
     }
 
-    let generation = |view: &Relation| Some(view.definition()?.generation);
-    let generations = match replaced.filter(|old| generation(old) != Some(definition.generation)) {
+    // A sink of events ends its epoch before each edit, also before one that keeps its state.
+    let needs_swap = |old: &Definition| {
+        old.generation != definition.generation
+            || (old.plan.emits() && !old.is_same_revision(&definition))
+    };
+    let generations = match replaced.filter(|old| old.definition().is_none_or(needs_swap)) {
         Some(old) => {
             let running = running_query(old, committed, scope.objects());
             let query = std::mem::replace(&mut view.query, running);

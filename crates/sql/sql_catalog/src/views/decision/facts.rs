@@ -30,6 +30,10 @@ pub enum Question {
     Publication(Which),
     /// How recent are the deleted events of its topics?
     StaleEvents,
+    /// Of which topics have its watermarks freed all deleted events?
+    ForgottenTopics,
+    /// Is a rollback to the previous release ruled out?
+    IsUpgradeConfirmed,
     /// Has compaction removed records that it has counted? This reads whole topics.
     CompactedRecords,
     /// Has compaction left gaps in what it has read, if it is too old to have counted its records?
@@ -69,6 +73,8 @@ pub struct Answers {
     pub is_intact: BTreeMap<Which, bool>,
     pub publication: BTreeMap<Which, Publication>,
     pub stale_events: Option<Vec<StaleEvents>>,
+    pub forgotten_topics: Option<Vec<String>>,
+    pub is_upgrade_confirmed: Option<bool>,
     pub compacted_records: Option<Option<String>>,
     pub uncounted_gaps: Option<Option<String>>,
     pub sole_history: Option<Option<String>>,
@@ -91,6 +97,16 @@ impl<'a> Decider<'a, '_> {
     pub(super) fn stale_events(&self) -> Step<'a, Vec<StaleEvents>> {
         let answer = self.facts.answers.stale_events.clone();
         answer.ok_or(Decision::Ask(Question::StaleEvents, self.previous))
+    }
+
+    pub(super) fn forgotten_topics(&self) -> Step<'a, Vec<String>> {
+        let answer = self.facts.answers.forgotten_topics.clone();
+        answer.ok_or(Decision::Ask(Question::ForgottenTopics, self.previous))
+    }
+
+    pub(super) fn is_upgrade_confirmed(&self) -> Step<'a, bool> {
+        let answer = self.facts.answers.is_upgrade_confirmed;
+        answer.ok_or(Decision::Ask(Question::IsUpgradeConfirmed, self.previous))
     }
 
     pub(super) fn compacted_records(&self) -> Step<'a, Option<String>> {

@@ -85,7 +85,7 @@ fn is_sink(new: &NewView) -> bool {
     new.options.sink.is_some() || new.options.connector.is_some()
 }
 
-fn how_to_choose(new: &NewView, value: &str) -> String {
+pub(super) fn how_to_choose(new: &NewView, value: &str) -> String {
     if is_sink(new) {
         return if new.has_same_text {
             format!("first run SET {HISTORY} = '{value}'")

@@ -207,13 +207,8 @@ impl<'a> Decider<'a, '_> {
     }
 }
 
-/// Finds the losses that the starts and the ends of the topics show.
-pub fn deleted_records(new: &NewView, extents: &[Extent]) -> Option<String> {
-    let previous = new.previous.as_deref().filter(|it| !it.is_frozen())?;
-    expired_records(new, extents).or_else(|| lost_lookups(previous, extents))
-}
-
-fn expired_records(new: &NewView, extents: &[Extent]) -> Option<String> {
+/// Finds the losses that the starts of the topics show.
+pub(super) fn expired_records(new: &NewView, extents: &[Extent]) -> Option<String> {
     let earlier = new
         .previous
         .iter()

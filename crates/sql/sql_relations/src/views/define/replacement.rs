@@ -27,14 +27,14 @@ impl MaterializedViews {
                 let engine = self.context.engine.current();
                 let mut writers = engine.objects().writers_of(&next.topic);
                 let view =
-                    writers.find(|it| it.definitions().any(|it| it.is_same_generation(next)));
+                    writers.find(|it| it.definitions().any(|it| it.is_same_revision(next)));
                 let Some(running) = view.and_then(|it| it.definition()) else {
                     return Err(Error::new(
                         NOT_READY,
                         "the sink was dropped or replaced meanwhile",
                     ));
                 };
-                if running.is_same_generation(next) {
+                if running.is_same_revision(next) {
                     return Ok(running.clone());
                 }
 
@@ -50,7 +50,11 @@ impl MaterializedViews {
                     else {
                         unreachable!("only these kinds have a plan that emits");
                     };
-                    output.handover = handover(running, &progress);
+                    output.handover = match running.output() {
+                        // It goes on with the same offsets and the same state.
+                        Some(kept) if running.is_same_generation(next) => kept.handover.clone(),
+                        _ => handover(running, &progress),
+                    };
                     return Ok(ready);
                 }
                 pause(began).await;

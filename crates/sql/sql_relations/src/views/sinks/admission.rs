@@ -67,7 +67,7 @@ fn is_still_wanted(context: &ViewContext, wanted: &WantedView) -> bool {
     let mut writers = engine.objects().writers_of(&wanted.definition.topic);
     writers.any(|view| {
         view.definition()
-            .is_some_and(|it| it.is_same_generation(&wanted.definition))
+            .is_some_and(|it| it.is_same_revision(&wanted.definition))
             && (view.replacement().is_some() || awaits_statement) == wanted.is_draining
     })
 }

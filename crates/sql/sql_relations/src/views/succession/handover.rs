@@ -6,6 +6,8 @@
 //! 2. The command that swaps them stores its last offsets and watermarks.
 //! 3. The new one builds its state from the records before those offsets, and emits from there on.
 //!
+//! An edit that keeps the generation and its state has only the first step, and the swap.
+//!
 //! A server that returns to the old group later is not [admitted](crate::views::sinks::admission).
 use crate::views::{context::ViewContext, progress::Progress};
 use client::TopicPartition;

@@ -274,6 +274,8 @@ impl Before {
                 answers.publication.insert(*which, publication);
             }
             Question::StaleEvents => answers.stale_events = Some(Vec::new()),
+            Question::ForgottenTopics => answers.forgotten_topics = Some(Vec::new()),
+            Question::IsUpgradeConfirmed => answers.is_upgrade_confirmed = Some(true),
             Question::CompactedRecords => answers.compacted_records = finding(self.is_compacted),
             Question::UncountedGaps => answers.uncounted_gaps = finding(self.has_gaps),
             Question::SoleHistory => answers.sole_history = finding(self.log_start_offset > 0),

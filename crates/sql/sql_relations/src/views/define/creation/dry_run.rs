@@ -34,13 +34,21 @@ impl<'a> ViewCreator<'a> {
                 return Ok((sketch(new)?, Forecast::New));
             };
 
-            if new.plan.emits() {
-                // It goes on at the same offsets, so no result is discarded.
-                return Ok((sketch(new)?, Forecast::KeepsState));
-            }
-
             let extents = self.present_extents(previous).await?;
             let mut answers = Answers::default();
+            if new.plan.emits() {
+                let forecast = match Box::pin(self.decide(&new, &extents, &mut answers)).await? {
+                    Err(Refusal::LosesHistory { loss, .. })
+                    | Ok((Way::Rebuild(Some(Loss::Records(loss))), _)) => {
+                        Forecast::Rebuild { loss: Some(loss) }
+                    }
+                    Err(refusal) => return Err(refusal.into()),
+                    // It goes on at the same offsets, and its state is kept or built again.
+                    Ok(_) => Forecast::KeepsState,
+                };
+                return Ok((sketch(new)?, forecast));
+            }
+
             let way = match Box::pin(self.decide(&new, &extents, &mut answers)).await? {
                 Ok((way, _)) => way,
                 // A plan lists the loss, and whoever applies it can accept that.

@@ -11,10 +11,9 @@ use sql_catalog::{
     },
     engine::NewTopic,
     views::{
-        decision::deleted_records,
+        decision::{Answers, Way},
         new_view::NewView,
         options::MAX_PARTITIONS,
-        state_reuse::{Difference, difference},
     },
 };
 use sql_runtime::{
@@ -25,12 +24,8 @@ use sql_runtime::{
     runtime::result_retention::{LEFT_TO_QUERY, may_keep_longer, protect_topic},
 };
 
-const OTHER_WINDOWS: &str = "the new query has other windows or another interval, and writes only \
-    the results that it closes from now on. So the rows of those that are open can be missing or \
-    repeated; for all results, create another one with a new topic";
-
 impl ViewCreator<'_> {
-    /// Returns the next generation, or the previous one if nothing has changed.
+    /// Returns the next generation, or the previous one if nothing has changed or its state goes on.
     pub(super) async fn define_events(
         &self,
         mut new: NewView,
@@ -65,26 +60,24 @@ impl ViewCreator<'_> {
         }
 
         let previous = new.previous.clone();
+        let mut revised = None;
         if let Some(previous) = &previous {
-            let is_unchanged = difference(previous, &new.meaning()) == Difference::None
-                && previous
-                    .output()
-                    .is_some_and(|it| it.inherits_parts == new.inherits_parts)
-                && !new.options.accepts_loss;
-            if is_unchanged
-                && !self.has_foreign_offsets(previous)
-                && self.is_intact(previous).await?
-            {
-                return Ok(Definition {
-                    max_state_bytes: new.options.max_state_bytes,
-                    ..Definition::clone(previous)
-                });
-            }
             warnings.extend(self.check_succession(previous, &new).await?);
-            warnings.extend(state_warning(&new, &extents));
-            if new.plan.waits_differently_from(&previous.plan) {
-                warnings.push(OTHER_WINDOWS.to_owned());
+
+            let decided = Box::pin(self.decide(&new, &extents, &mut Answers::default())).await?;
+            let (way, of_way) = decided?;
+            warnings.extend(of_way);
+            match way {
+                Way::Resume => {
+                    return Ok(Definition {
+                        max_state_bytes: new.options.max_state_bytes,
+                        ..Definition::clone(previous)
+                    });
+                }
+                Way::Revise(kept) => revised = Some(kept),
+                _ => {}
             }
+
             if matches!(previous.kind, DefinitionKind::Retained { .. }) {
                 warnings.push(
                     "a view with retention applies its new query only to later events".to_owned(),
@@ -109,8 +102,8 @@ impl ViewCreator<'_> {
         }
 
         let now = self.context.environment.now().unsigned_abs();
-        let generation = now.max(previous.as_ref().map_or(0, |it| it.generation) + 1);
-        Ok(Definition {
+        let generation = now.max(previous.as_ref().map_or(0, |it| it.marker_generation()) + 1);
+        let next = Definition {
             id: previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone()),
             generation,
             layout: generation,
@@ -119,6 +112,16 @@ impl ViewCreator<'_> {
             max_state_bytes: new.options.max_state_bytes,
             kind,
             ..sketch(new)?
+        };
+        Ok(match revised {
+            Some(kept) => Definition {
+                generation: kept.generation,
+                plan: kept.plan,
+                sources: kept.sources,
+                extents: kept.extents,
+                ..next
+            },
+            None => next,
         })
     }
 
@@ -280,17 +283,4 @@ fn streams_of(new: &NewView) -> Vec<String> {
         .filter(|it| it.is_append_only())
         .map(|it| it.topic().to_owned())
         .collect()
-}
-
-/// Warns if records are gone from which a replacement would build its state.
-fn state_warning(new: &NewView, extents: &[Extent]) -> Option<String> {
-    let remembered = (0..extents.len())
-        .filter(|it| new.sources[*it].is_append_only() && new.plan.remembers(*it));
-    let loss = deleted_records(
-        new,
-        &Vec::from_iter(remembered.map(|it| extents[it].clone())),
-    )?;
-    Some(format!(
-        "the replacement builds its state from the records that are left, and {loss}"
-    ))
 }

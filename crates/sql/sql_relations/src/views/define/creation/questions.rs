@@ -68,6 +68,13 @@ impl ViewCreator<'_> {
             Question::StaleEvents => {
                 answers.stale_events = Some(self.stale_events(view, extents).await?);
             }
+            Question::ForgottenTopics => {
+                answers.forgotten_topics = Some(self.forgotten_topics(view, extents).await?);
+            }
+            Question::IsUpgradeConfirmed => {
+                let is_confirmed = Box::pin(self.context.commands.look_for_confirmation()).await;
+                answers.is_upgrade_confirmed = Some(is_confirmed);
+            }
             Question::CompactedRecords => {
                 answers.compacted_records = Some(self.compacted_records(view, extents).await?);
             }

@@ -30,6 +30,28 @@ impl ViewCreator<'_> {
 
         Ok((0..view.extents.len()).filter_map(of_source).collect())
     }
+
+    /// Returns the `present` topics of whose deleted events a sink no longer stores anything.
+    pub(super) async fn forgotten_topics(
+        &self,
+        view: &Definition,
+        present: &[Extent],
+    ) -> Result<Vec<String>> {
+        let progress = Progress::of(self.context, view).await?;
+        let watermarks = progress.watermarks(view);
+
+        let is_forgotten = |extent: &&Extent| {
+            let mut readers = (0..view.extents.len())
+                .filter(|it| view.extents[*it].topic == extent.topic && view.plan.remembers(*it));
+            readers.all(|source| {
+                view.extents[source].topic_id == extent.topic_id
+                    && deleted_events(view, source, extent, &progress)
+                        .is_some_and(|it| view.plan.has_forgotten(source, it.newest, &watermarks))
+            })
+        };
+        let forgotten = present.iter().filter(is_forgotten);
+        Ok(forgotten.map(|it| it.topic.clone()).collect())
+    }
 }
 
 /// Returns `None` unless the workers have noted the times of all deleted events of a source.
@@ -40,7 +62,7 @@ fn deleted_events(
     progress: &Progress,
 ) -> Option<StaleEvents> {
     let stream = &view.plan.sources()[source];
-    let column = &stream.table.columns[stream.columns[view.plan.recency_column(source)?]];
+    let column = &stream.table.columns[stream.columns[view.plan.noted_time_column(source)?]];
 
     let all = progress.reports.iter().flat_map(|it| &it.read_times);
     let times = Vec::from_iter(all.filter(|it| it.source == source && it.column == column.name));

@@ -1,0 +1,142 @@
+"""An edit of a sink keeps its state and its position, or is refused."""
+
+import json
+
+import psycopg
+import pytest
+from event_fixtures import read, time_text, values
+
+from suitekit.processes import CommandError, run
+from suitekit.servers import MAINSTEM
+
+DAY_S = 86_400
+COLUMNS = "id int, cents int, at timestamptz, WATERMARK FOR at AS at"
+ONCE = "SELECT DISTINCT ON (id) id FROM {0}"
+PAIRS = """SELECT a.cents, b.cents AS later FROM {0} a JOIN {0} b ON a.id = b.id
+  AND b.at > a.at AND b.at < a.at + INTERVAL '14 days'"""
+HOURS = """SELECT window_start, sum(cents) FROM TUMBLE({0}, at, INTERVAL '1 hour')
+  GROUP BY 1 EMIT ON WINDOW CLOSE"""
+HOPS = HOURS.replace("TUMBLE({0}, at,", "HOP({0}, at, INTERVAL '30 minutes',")
+
+
+class Orders:
+    """A source with one partition. `{0}` in a statement is its name."""
+
+    def __init__(self, dev, name):
+        self.dev = dev
+        self.name = name
+        dev.command("topic", "create", name, "--partitions", 1)
+        self.query(f"CREATE SOURCE {{0}} ({COLUMNS}) FROM KAFKA")
+
+    def query(self, text):
+        return self.dev.query(text.replace("{0}", self.name))
+
+    def sink(self, query, options=""):
+        into = f"INTO KAFKA (topic = '{{0}}_out'{options})"
+        self.query(f"CREATE OR REPLACE SINK {{0}}_out FROM ({query}) {into}")
+
+    def send(self, number, cents, second):
+        at = time_text(second - 30 * DAY_S)
+        self.dev.produce(self.name, [json.dumps({"id": number, "cents": cents, "at": at})])
+
+    def expire(self):
+        self.query("FLUSH")
+        self.dev.command("topic", "empty", self.name, "--yes")
+
+    def output(self, sink="out"):
+        self.query(f"FLUSH {{0}}_{sink}")
+        return values(read(self.dev.addresses["kafka"], f"{self.name}_out"))
+
+
+@pytest.fixture
+def orders(dev, request):
+    return Orders(dev, f"orders{request.session.items.index(request.node)}")
+
+
+@pytest.mark.parametrize(
+    ("query", "column", "expected"),
+    [(ONCE, "id", [1, 2]), (PAIRS, "later", [1]), (HOURS, "sum", [101])],
+    ids=["once", "pairs", "hours"],
+)
+def test_the_state_outlasts_its_records(orders, query, column, expected):
+    orders.sink(query)
+    orders.send(1, 100, 0)
+    orders.expire()
+
+    orders.query(f"CREATE OR REPLACE SOURCE {{0}} (note text, {COLUMNS}) FROM KAFKA")
+    orders.sink(query, ", dead_letter_topic = '{0}_dead'")
+    orders.send(1, 1, 60)
+    orders.send(2, 0, 7200)
+    assert [it[column] for it in orders.output()] == expected
+
+
+def test_first_rows_get_another_column(orders):
+    orders.sink(ONCE)
+    orders.send(1, 100, 0)
+    orders.expire()
+
+    orders.sink(ONCE.replace(" id FROM", " id, cents * 2 AS twice FROM"))
+    orders.send(1, 1, 60)
+    orders.send(2, 5, 120)
+    assert orders.output() == [{"id": 1}, {"id": 2, "twice": 10}]
+
+
+def test_a_view_with_retention_keeps_its_state(orders):
+    view = "CREATE OR REPLACE MATERIALIZED VIEW {0}_first WITH (retention = '1000 days') AS "
+    orders.query(view + ONCE)
+    orders.send(1, 100, 0)
+    orders.expire()
+
+    orders.query(view + ONCE.replace(" id FROM", " id, cents FROM"))
+    orders.send(1, 1, 60)
+    orders.send(2, 5, 120)
+    orders.query("FLUSH")
+    assert orders.query("TABLE {0}_first ORDER BY id") == [(1, None), (2, 5)]
+
+
+def test_an_edit_that_needs_deleted_records_is_refused(orders, tmp_path):
+    orders.sink(HOURS)
+    orders.send(1, 100, 0)
+    orders.expire()
+
+    edited = HOURS.replace("sum(cents)", "sum(cents), max(id)")
+    with pytest.raises(psycopg.Error, match="accept_loss"):
+        orders.sink(edited)
+
+    path = tmp_path / "orders.sql"
+    text = f"CREATE SINK {{0}}_out FROM ({edited}) INTO KAFKA (topic = '{{0}}_out');"
+    path.write_text(text.replace("{0}", orders.name))
+    apply = [MAINSTEM, "sql", "apply", path, "--url", orders.dev.addresses["sql"]]
+    with pytest.raises(CommandError, match="would forget"):
+        run(*apply)
+    run(*apply, "--accept-loss")
+
+    orders.send(2, 1, 60)
+    orders.send(3, 0, 7200)
+    assert [(it["sum"], it["max"]) for it in orders.output()] == [(1, 2)]
+
+
+@pytest.mark.parametrize("query", [HOURS, HOPS], ids=["tumble", "hop"])
+def test_records_that_the_watermark_has_freed_are_no_loss(orders, query):
+    orders.sink(query)
+    orders.send(1, 100, 0)
+    orders.expire()
+    orders.send(2, 7, DAY_S)
+    written = len(orders.output())
+
+    orders.sink(query.replace("sum(cents)", "sum(cents), max(id)"))
+    orders.send(3, 0, 2 * DAY_S)
+    assert [(it["sum"], it["max"]) for it in orders.output()[written:]] == [(7, 2)] * written
+
+
+def test_other_windows_are_refused_while_one_is_open(orders):
+    minutes = HOURS.replace("1 hour", "10 minutes")
+    orders.sink(minutes)
+    orders.sink(HOURS)
+    orders.send(1, 100, 0)
+    orders.send(2, 1, 1800)
+
+    with pytest.raises(psycopg.Error, match="other windows"):
+        orders.sink(minutes)
+    orders.send(3, 0, 7200)
+    assert [it["sum"] for it in orders.output()] == [101]
