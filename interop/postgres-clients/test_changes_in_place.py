@@ -513,7 +513,6 @@ def test_a_warning_tells_what_becomes_of_the_history(sales: Sales) -> None:
         assert "keeps the history of the dropped one" in str(notices)
 
         session.execute("CREATE TABLE other_sales (city text, amount int)")
-        session.execute("SET mainstem.sql.views.history = protect")
         with pytest.raises(psycopg.Error, match="earlier result is discarded"):
             session.execute(create + TOTALS.format("other_sales"))
 

@@ -284,39 +284,27 @@ class TestFromNowOn:
 
 class TestLosses:
     @pytest.mark.parametrize("partitions", [1, 3])
-    def test_the_old_statement_undoes_a_loss_after_a_drop(self, dev: Dev, partitions: int) -> None:
+    def test_a_loss_is_refused_also_after_a_drop(self, dev: Dev, partitions: int) -> None:
         shop = Shop(dev, TIMED)
         options = f"WITH (partitions = {partitions})"
         daily = "SELECT date_trunc('day', t), sum(amount) FROM sales GROUP BY 1"
         shop.age(daily, options)
-        for number, query in enumerate([TOTALS, COUNTED], 1):
-            shop.sql("DROP MATERIALIZED VIEW revenue")
-            shop.sell(1, 1, day=2)
-            shop.define(query)
-            assert shop.read(columns="sum") == [(number,)]
-            assert "run its earlier statement" in shop.warnings
-        assert f"{shop.schema}.revenue lost its history" in shop.status()
-
         shop.sql("DROP MATERIALIZED VIEW revenue")
+        shop.sell(1, 2, day=2)
+        for query in [TOTALS, COUNTED]:
+            with pytest.raises(psycopg.Error, match="the dropped view cannot resume"):
+                shop.define(query)
+
         shop.define(daily, options)
         assert (shop.read(columns="sum"), shop.warnings) == ([(1000,), (52,)], "")
         values = latest_records(dev, f"{shop.schema}-revenue").values()
         assert sorted(json.loads(it)["sum"] for it in values) == [52, 1000]
 
-        shop.define("SELECT sum(sum) FROM revenue", name="overall")
-        assert shop.read("overall") == [(1052,)]
-
-    def test_an_accepted_loss_ends_the_warning(self, shop: Shop) -> None:
+    def test_a_statement_can_ask_for_the_loss(self, shop: Shop) -> None:
         shop.age(TOTALS)
-        for _ in range(2):
-            shop.sql("DROP MATERIALIZED VIEW revenue")
-            shop.define(COUNTED)
+        shop.sql("DROP MATERIALIZED VIEW revenue")
+        shop.define(COUNTED, "WITH (history = 'discard')")
         shop.sell(1, 1)
-        assert shop.read() == [(1, 1, 1)]
-        assert "lost its history" in shop.warnings
-
-        expire(shop.dev, shop.topic)
-        shop.sql("ALTER MATERIALIZED VIEW revenue SET (history = 'discard')")
         assert (shop.read(), shop.warnings) == ([(1, 1, 1)], "")
 
     def test_compaction_is_a_loss_only_of_what_was_read(

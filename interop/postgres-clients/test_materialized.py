@@ -145,19 +145,13 @@ class Materialized(Case):
         deploy("")
         self.assertEqual(flushed("earned"), [(15,)])
 
-        protection = "SET mainstem.sql.views.history = {};"
         self.fails("55000", "cannot resume", deploy, "WHERE n > 0")
-        self.fails("55000", "cannot resume", deploy, "", "max(n)", protection.format("protect"))
+        self.fails("55000", "cannot resume", deploy, "", "max(n)")
         deploy("")
         self.assertEqual(flushed("earned"), [(15,)])
 
-        deploy("WHERE n > 0", settings=protection.format("discard"))
+        deploy("WHERE n > 0", settings="SET mainstem.sql.views.history = discard;")
         self.assertEqual(flushed("earned"), [(10,)])
-
-        # Another statement after a DROP asks for other rows.
-        command("topic", "empty", "fees")
-        deploy("", "count(*)")
-        self.assertEqual(flushed("earned"), [(0,)])
 
     def test_a_view_of_a_topic_resumes_although_new_records_have_further_fields(self) -> None:
         command("topic", "create", "tips")

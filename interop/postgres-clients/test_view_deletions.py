@@ -169,10 +169,10 @@ def test_no_rebuild_brings_a_person_back_unasked(dev, postgres):
     assert dev.query("SELECT * FROM owed WHERE who = 'ada'") == []
 
     dev.query("DROP MATERIALIZED VIEW owed")
-    events.create("owed", totals(", max(n)"))
-    rows, warnings = with_warnings(dev, "SELECT who FROM owed WHERE who = 'ada'")
-    assert rows == [("ada",)]
-    assert "brings back the groups that DELETE has removed" in warnings
+    with pytest.raises(psycopg.Error, match="brings back the groups that DELETE has removed"):
+        events.create("owed", totals(", max(n)"))
+    events.create("owed", totals(", max(n)"), "history = 'discard'")
+    assert dev.query("SELECT who FROM owed WHERE who = 'ada'") == [("ada",)]
 
 
 def test_deletions_outlast_kills_while_events_arrive(dev, postgres, start_sql_server):

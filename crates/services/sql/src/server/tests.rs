@@ -4,7 +4,6 @@ mod definitions;
 mod exactly_once;
 mod failures;
 mod headless;
-mod kept_generation;
 mod limits;
 mod partitioning;
 mod schemas;

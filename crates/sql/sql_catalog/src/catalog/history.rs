@@ -59,14 +59,15 @@ impl StaleEvents {
     }
 }
 
-/// A view was dropped, and created again with a query that had to start from fewer records.
+/// A view was dropped, and created again with a query that had to start from fewer records. Only
+/// releases up to 0.5.0 have allowed that unasked.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct UnacceptedLoss {
     pub reason: String,
     pub kept: Option<KeptGeneration>,
 }
 
-/// The dropped generation, which its statement can still resume.
+/// The dropped generation, whose state such a release has kept. It only waits for its deletion.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptGeneration {
@@ -99,18 +100,10 @@ impl Cutover {
 
 impl Definition {
     /// Returns its plan with the ages of its totals, which release 0.4.0 has not stored there.
-    pub(crate) fn plan_with_ages(&self) -> ViewPlan {
+    pub fn plan_with_ages(&self) -> ViewPlan {
         let cutovers = self.history.cutovers.iter();
         let edits = cutovers.map(|it| (it.time_ms.unsigned_abs(), &it.new_columns[..]));
         self.plan.with_ages_from(&Vec::from_iter(edits))
-    }
-
-    /// Returns the plans whose state a new statement can take over: its own, and that of a
-    /// generation which is kept for it.
-    pub fn plans_with_state(&self) -> Vec<ViewPlan> {
-        let kept = self.history.kept().map(|it| &it.definition);
-        let generations = [self].into_iter().chain(kept);
-        generations.map(Self::plan_with_ages).collect()
     }
 
     /// Says how its result differs from its query over all records, as far as nobody has accepted that.
@@ -167,20 +160,14 @@ impl Relation {
         })
     }
 
-    /// Returns the warning for its readers, until somebody accepts or undoes the loss.
+    /// Returns the warning for its readers, until somebody accepts the loss.
     pub(crate) fn loss_warning(&self) -> Option<String> {
         let loss = self.definition()?.history.loss.as_ref()?;
         let name = self.full_name();
-        let undo = loss.kept.as_ref().map(|kept| {
-            let time = time_text(kept.resumable_until_ms);
-            format!("; to get it back, drop the view and run its earlier statement before {time}")
-        });
-
         Some(format!(
-            "{name} lost its history when it was created again, because {}{}; to accept that, run \
+            "{name} lost its history when it was created again, because {}; to accept that, run \
              ALTER MATERIALIZED VIEW {name} SET (history = 'accept')",
-            loss.reason,
-            undo.unwrap_or_default()
+            loss.reason
         ))
     }
 }

@@ -4,15 +4,13 @@
 //!
 //! | way | when |
 //! |---|---|
-//! | [`ResumeKept`](Way::ResumeKept) | The view was dropped, and this is the statement of a generation that was kept for it. |
 //! | [`Resume`](Way::Resume) | The statement means the same as before. If it gives up discarded totals, that is a `Revise`. |
 //! | [`Revise`](Way::Revise) | A rebuild would lose history, or only the skipped records change, and the state fits the new query. |
 //! | [`NewBranch`](Way::NewBranch) | A rebuild would lose history, but the trunk of the view's family still has it. |
 //! | [`RebuildRecent`](Way::RebuildRecent) | Events are deleted, but all are too old for the query. |
 //! | [`Rebuild`](Way::Rebuild) | Nothing is lost, or the loss is wanted. |
-//! | [`RebuildUnasked`](Way::RebuildUnasked) | The view was dropped, and then created with another statement. |
 //!
-//! Otherwise it refuses. `decision/tests.rs` has the rule as a table of cases.
+//! Otherwise it refuses, also after a DROP. `decision/tests.rs` has the rule as a table of cases.
 //!
 //! Some facts cost the reading of a whole topic, which a statement that changes nothing must not.
 //! So the decision names the next fact that it needs, and the caller asks again with the answer.
@@ -23,7 +21,6 @@ mod events;
 mod facts;
 mod hints;
 mod history;
-mod kept_generation;
 mod new_branch;
 mod revision;
 #[cfg(test)]
@@ -57,8 +54,6 @@ pub enum Decision<'a> {
 
 /// How a view gets the rows of its new statement.
 pub enum Way {
-    /// The generation that was kept goes on with this definition, and the dropped one ends.
-    ResumeKept(Box<Definition>),
     /// The previous generation goes on as it is.
     Resume,
     /// The previous generation goes on with this definition. Its plan has the same state, or is a
@@ -70,12 +65,6 @@ pub enum Way {
     Rebuild(Option<Loss>),
     /// The same, but the new generation notes what it lacks, because a later query may need that.
     RebuildRecent(Vec<StaleEvents>),
-    /// The same, but the new generation stores its loss until somebody accepts that.
-    RebuildUnasked {
-        loss: Loss,
-        /// Whether the dropped generation is kept, so that its statement can resume it.
-        keeps_dropped: bool,
-    },
 }
 
 pub enum Refusal {
@@ -149,11 +138,6 @@ struct Decider<'a, 'f> {
 
 impl<'a> Decider<'a, '_> {
     fn decide(&self) -> Step<'a, Decision<'a>> {
-        if let Some(view) = self.resumed_kept()? {
-            let warning = "the view has its earlier history back".to_owned();
-            return Ok(go(Way::ResumeKept(Box::new(view)), [warning]));
-        }
-
         let lost_records = self.lost_records()?;
         let would_lose = lost_records.is_some();
         if self.resumes(would_lose)? {

@@ -15,8 +15,8 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HistorySettings {
     pub keeps: bool,
-    /// Whether a loss is refused also after a DROP. `false` asks for that loss.
-    pub protects: Option<bool>,
+    /// Whether a view that is dropped and created again starts from the records that are left.
+    pub discards_after_drop: bool,
     /// Whether any edit may lose what it cannot keep. Only a session can allow that, because the
     /// servers also rebuild views by themselves.
     pub allows_loss: bool,
@@ -36,10 +36,10 @@ impl HistorySettings {
     fn choose(&mut self, choice: Option<&str>) {
         match choice.map(|it| it.trim().to_ascii_lowercase()).as_deref() {
             Some("keep") => self.keeps = true,
-            Some(word @ ("protect" | "discard")) => {
+            Some("discard") => {
                 self.keeps = false;
-                self.protects = Some(word == "protect");
-                self.allows_loss = word == "discard";
+                self.discards_after_drop = true;
+                self.allows_loss = true;
             }
             _ => {}
         }
@@ -79,7 +79,7 @@ impl NewView {
     pub fn wants_rebuild(&self) -> bool {
         self.options.accepts_loss
             || (self.dropped_at_ms.is_some()
-                && self.settings.protects == Some(false)
+                && self.settings.discards_after_drop
                 && !self.keeps_history())
     }
 

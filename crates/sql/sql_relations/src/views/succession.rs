@@ -2,4 +2,3 @@
 pub(super) mod fencing;
 pub(super) mod handover;
 pub(super) mod revised_log;
-pub(super) mod saved_result;

@@ -234,7 +234,7 @@ impl<'a> Scope<'a> {
         options: &ViewOptions,
         stored: Option<&Definition>,
     ) -> Result<CompiledView> {
-        let plans = stored.map(Definition::plans_with_state).unwrap_or_default();
+        let plans = Vec::from_iter(stored.map(Definition::plan_with_ages));
         self.execution.compile(&self.context, view, options, &plans)
     }
 }

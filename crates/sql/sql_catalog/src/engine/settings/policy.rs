@@ -234,7 +234,7 @@ const REMOVED: &[(&str, &str)] = &[
     ),
     (
         "mainstem.sql.views.protect.history",
-        "it was removed; set `mainstem.sql.views.history` to `protect` or `discard` instead",
+        "it was removed; a loss of history is refused unless `mainstem.sql.views.history` is `discard`",
     ),
     (
         "mainstem.sql.views.prefer.ksql",

@@ -42,18 +42,12 @@ pub enum Question {
     SoleHistory,
     /// Does this plan fail for a row of its result? This reads the whole result.
     FailingRow(ViewPlan),
-    /// Is the result still there that was saved when it was kept?
-    HasSavedResult,
-    /// Does its owner's budget allow keeping it?
-    HasRoomToKeep,
 }
 
 /// The generations that a decision asks about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Which {
     Previous,
-    /// The one that was kept when the previous one was created.
-    Kept,
     /// The trunk of the previous one's family.
     Trunk,
 }
@@ -79,8 +73,6 @@ pub struct Answers {
     pub uncounted_gaps: Option<Option<String>>,
     pub sole_history: Option<Option<String>>,
     pub failing_row: Option<Option<Error>>,
-    pub has_saved_result: Option<bool>,
-    pub has_room_to_keep: Option<bool>,
 }
 
 impl<'a> Decider<'a, '_> {
@@ -127,15 +119,5 @@ impl<'a> Decider<'a, '_> {
     pub(super) fn failing_row(&self, plan: &ViewPlan) -> Step<'a, Option<Error>> {
         let answer = self.facts.answers.failing_row.clone();
         answer.ok_or_else(|| Decision::Ask(Question::FailingRow(plan.clone()), self.previous))
-    }
-
-    pub(super) fn has_saved_result(&self, kept: &'a Definition) -> Step<'a, bool> {
-        let answer = self.facts.answers.has_saved_result;
-        answer.ok_or(Decision::Ask(Question::HasSavedResult, kept))
-    }
-
-    pub(super) fn has_room_to_keep(&self) -> Step<'a, bool> {
-        let answer = self.facts.answers.has_room_to_keep;
-        answer.ok_or(Decision::Ask(Question::HasRoomToKeep, self.previous))
     }
 }

@@ -120,9 +120,7 @@ impl<'a> Decider<'a, '_> {
         if !previous.is_frozen() && !previous.sources.iter().all(is_read) {
             loss = self.sole_history()?.map(Loss::AbandonedSource);
         }
-        if let Some(loss) = &loss
-            && (new.settings.protects == Some(true) || new.keeps_history())
-        {
+        if let Some(loss) = &loss {
             self.check_loss_is_wanted(loss)?;
         }
 
@@ -148,44 +146,20 @@ impl<'a> Decider<'a, '_> {
     }
 
     pub(super) fn rebuild_from_fewer_records(&self, reason: String) -> Step<'a, Decision<'a>> {
-        let new = self.new;
         let loss = Loss::Records(reason.clone());
         self.check_loss_is_wanted(&loss)?;
-
-        // After a second edit, the first generation still has the longest history.
-        let stores_nothing = new.wants_rebuild()
-            || new.settings.allows_loss
-            || new.is_frozen
-            || new.options.sink.is_some()
-            || self.kept().is_some();
-        let way = if stores_nothing {
-            Way::Rebuild(Some(loss))
-        } else {
-            let keeps_dropped = self.keeps_dropped()?;
-            Way::RebuildUnasked {
-                loss,
-                keeps_dropped,
-            }
-        };
-        Ok(go(way, [reason]))
+        Ok(go(Way::Rebuild(Some(loss)), [reason]))
     }
 
     /// Refuses to discard a history unless somebody has asked for that.
     fn check_loss_is_wanted(&self, loss: &Loss) -> Step<'a, ()> {
         let Self { new, previous, .. } = *self;
-        if new.options.accepts_loss || (new.settings.allows_loss && !new.keeps_history()) {
+        if new.wants_rebuild() || (new.settings.allows_loss && !new.keeps_history()) {
             return Ok(());
         }
 
-        // Whoever drops a view and writes another statement wants other rows. A tool that repeats
-        // the statement expects the same ones.
         let can_resume = self.has_state() && self.is_intact(Which::Previous, previous)?;
         let is_after_drop = new.dropped_at_ms.is_some() && !new.keeps_history();
-        let protects = new.settings.protects;
-        if is_after_drop && !protects.unwrap_or(new.repeats_statement && can_resume) {
-            return Ok(());
-        }
-
         let way_to_keep = self.way_to_keep(can_resume)?;
         let mut hint = way_to_keep.hint(new);
         let mut message = loss.to_string();

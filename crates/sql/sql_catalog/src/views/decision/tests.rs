@@ -2,7 +2,7 @@
 mod setup;
 
 use super::{Question, Which};
-use setup::{Outcome::*, check, frozen_table, list, member, nothing, run, sql, successor, view};
+use setup::{Outcome::*, check, frozen_table, list, member, nothing, run, sql, view};
 
 const SUMS: &str = "SELECT city, sum(price) AS total FROM orders GROUP BY city";
 
@@ -55,26 +55,23 @@ fn an_edit_loses_history_only_if_somebody_wants_that() {
     check(view().expired(),                      sql(NEW_SUM).accept_loss(),         RebuildWithLoss);
     check(view().expired(),                      sql(OTHER_GROUPS).keep_history(),   RefuseLoss);
 
-    // A loss that is only suspected, or in a source that the view leaves, stops only the careful.
+    // A loss that is only suspected stops only the careful. One in a source that the view leaves
+    // stops all.
     check(view().with_gaps(),                    sql(NEW_SUM),                       Rebuild);
     check(view().with_gaps(),                    sql(NEW_SUM).keep_history(),        Continue);
-    check(view(),                                sql(OTHER_SOURCE).protect(true),    Rebuild);
-    check(view().expired(),                      sql(OTHER_SOURCE),                  RebuildWithLoss);
-    check(view().expired(),                      sql(OTHER_SOURCE).protect(true),    RefuseLoss);
+    check(view(),                                sql(OTHER_SOURCE),                  Rebuild);
+    check(view().expired(),                      sql(OTHER_SOURCE),                  RefuseLoss);
+    check(view().expired(),                      sql(OTHER_SOURCE).accept_loss(),    RebuildWithLoss);
 
-    // After a DROP, another statement gets other rows. The loss is stored, and can be undone.
+    // A DROP before the statement changes none of that.
     check(view().expired().dropped(),            sql(FILTERED),                      SameState);
-    check(view().expired().dropped(),            sql(NEW_SUM),                       StoreLossAndKeepDropped);
-    check(view().expired().dropped().too_big(),  sql(NEW_SUM),                       StoreLoss);
-    check(view().expired().dropped_long_ago(),   sql(SUMS),                          StoreLoss);
+    check(view().expired().dropped(),            sql(NEW_SUM),                       RefuseLoss);
     check(view().expired().dropped(),            sql(NEW_SUM).same_text(),           RefuseLoss);
-    check(view().expired().dropped(),            sql(NEW_SUM).protect(true),         RefuseLoss);
-    check(view().expired().dropped(),            sql(NEW_SUM).protect(false),        RebuildWithLoss);
-    check(successor().dropped(),                 sql(SUMS),                          ResumeKept);
-    check(successor().dropped(),                 sql(SUMS).accept_loss(),            Rebuild);
-    check(successor().dropped().without_saved(), sql(SUMS),                          Rebuild);
-    check(successor().dropped().expired(),       sql(NEW_SUM),                       RebuildWithLoss);
-    check(successor(),                           sql(SUMS),                          Rebuild);
+    check(view().expired().dropped_long_ago(),   sql(SUMS),                          RefuseLoss);
+    check(view().expired().dropped(),            sql(NEW_SUM).keep_history(),        Continue);
+    check(view().expired().dropped(),            sql(NEW_SUM).accept_loss(),         RebuildWithLoss);
+    check(view().expired().dropped(),            sql(NEW_SUM).server_discards(),     RebuildWithLoss);
+    check(view().expired(),                      sql(NEW_SUM).server_discards(),     RefuseLoss);
 
     // A member takes its history from its trunk, and stays in its family for that.
     check(member(),                              sql(MEMBER),                        Resume);

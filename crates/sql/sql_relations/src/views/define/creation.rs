@@ -7,7 +7,6 @@ pub mod dry_run;
 mod event_keys;
 mod events;
 mod graft_check;
-mod kept_generation;
 mod questions;
 mod schema_pins;
 mod stale_events;
@@ -32,7 +31,7 @@ use sql_catalog::{
     catalog::{
         definition::{Definition, DefinitionKind, Extent, Membership, TrunkStart, ViewSource},
         errors::system_error,
-        history::{History, UnacceptedLoss},
+        history::History,
         sink::{Handover, SinkOutput},
     },
     engine::{NewTopic, find_setting},
@@ -96,14 +95,7 @@ impl<'a> ViewCreator<'a> {
                 .as_deref()
                 .expect("this way has a previous generation")
         };
-        let is_new_loss = matches!(way, Way::RebuildUnasked { .. });
         let mut view = match way {
-            // It has its own history, and so lacks the loss of the dropped one.
-            Way::ResumeKept(view) => {
-                self.register_schemas(new).await?;
-                Box::pin(self.restore_kept(previous())).await?;
-                return Ok(*view);
-            }
             Way::Resume => Definition {
                 max_state_bytes: new.options.max_state_bytes,
                 ..previous().clone()
@@ -119,22 +111,6 @@ impl<'a> ViewCreator<'a> {
                 view.history.stale_events = stale_events;
                 view
             }
-            Way::RebuildUnasked {
-                loss,
-                keeps_dropped,
-            } => {
-                let mut view = Box::pin(self.next_generation(new, extents, None)).await?;
-                let mut kept = None;
-                if keeps_dropped {
-                    kept = Some(Box::pin(self.keep(new, previous())).await?);
-                    // If a resumption is interrupted, no restored row may pass for one of this
-                    // generation.
-                    view.layout = view.generation;
-                }
-                let reason = loss.to_string();
-                view.history.loss = Some(Box::new(UnacceptedLoss { reason, kept }));
-                view
-            }
         };
 
         if new.options.accepts_history {
@@ -146,7 +122,7 @@ impl<'a> ViewCreator<'a> {
         }
 
         // An earlier loss stays until somebody accepts it.
-        if new.wants_rebuild() || (new.options.accepts_history && !is_new_loss) {
+        if new.wants_rebuild() || new.options.accepts_history {
             view.history.loss = None;
         } else if let Some(previous) = new
             .previous

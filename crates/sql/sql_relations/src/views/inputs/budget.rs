@@ -338,26 +338,6 @@ async fn inherited_late_bytes(context: &ViewContext, view: &Definition) -> Resul
     Ok(bytes)
 }
 
-/// Whether the state of a dropped view is too small to crowd out the one that takes its place.
-pub(crate) async fn has_room_to_keep(context: &ViewContext, dropped: &Definition) -> Result<bool> {
-    let views = context.engine.current().materialized_views();
-    let Some(view) = views
-        .iter()
-        .find(|it| it.definition.is_same_generation(dropped))
-    else {
-        return Ok(false);
-    };
-    let budgets = context.engine.setting(budgets::SETTING).unwrap_or_default();
-    let Some(budget) = Budgets::parse(&budgets).and_then(|it| it.of(&owner_of(view))) else {
-        return Ok(true);
-    };
-    let progress = Box::pin(Progress::of(context, &view.definition)).await?;
-    Ok(
-        view_size(context, view, &progress).await?.bytes
-            <= budget / budgets::SMALL_VIEWS_PER_BUDGET,
-    )
-}
-
 /// Names the largest use of a budget that no list of views shows.
 fn remedy(objects: &Objects, sizes: &[(WantedView, ViewSize)], budget: i64) -> Remedy {
     let dropped_bytes = |id: &str| {

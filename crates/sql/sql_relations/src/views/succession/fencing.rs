@@ -30,10 +30,6 @@ pub(crate) async fn take_over(context: &ViewContext, view: &Definition) -> Resul
             .and_then(|rest| rest.split_once('-'));
         generations.extend(name.and_then(|(number, _)| number.parse::<u64>().ok()));
     }
-    if let Some(kept) = view.history.kept() {
-        until_stopped(context, &kept.definition).await?;
-        generations.remove(&kept.definition.generation);
-    }
     for earlier in generations.range(..view.generation) {
         retire(context, &format!("{prefix}{earlier}")).await?;
     }
@@ -121,15 +117,6 @@ async fn has_outdated_workers(
         }
     }
     Ok(false)
-}
-
-/// Waits until no server runs a generation that is dropped.
-pub(crate) async fn until_stopped(context: &ViewContext, view: &Definition) -> Result<()> {
-    let began = Instant::now();
-    while !has_no_members(context, view).await? {
-        pause(began).await;
-    }
-    Ok(())
 }
 
 pub(crate) async fn has_no_members(context: &ViewContext, view: &Definition) -> Result<bool> {

@@ -1,5 +1,5 @@
 //! Gives the workers of a view that is changed in place the rows which they have published before.
-use super::{fencing::until_readers_pause, saved_result};
+use super::fencing::until_readers_pause;
 use crate::views::{context::ViewContext, copy::Content, progress::Progress};
 use query::Result;
 use sql_catalog::catalog::definition::{Definition, DefinitionKind};
@@ -44,7 +44,6 @@ async fn look(
 ) -> Result<bool> {
     let progress = Progress::of(context, view).await?;
     if progress.shows_revision(view) {
-        saved_result::delete(context, view).await?;
         return Ok(true);
     }
 

@@ -1,9 +1,9 @@
 //! Builds the cases, and answers the questions of their decisions as a cluster would.
-use super::{LIST, MEMBER, OTHER_GROUPS, SUMS};
+use super::{LIST, MEMBER, SUMS};
 use crate::{
     catalog::{
         definition::{Definition, DefinitionKind, Extent, Membership, TrunkStart, ViewSource},
-        history::{History, KeptGeneration, UnacceptedLoss},
+        history::History,
         source::{Envelope, RecordFormat, TopicSource},
     },
     views::{
@@ -27,7 +27,6 @@ const KEYED: &str = "products";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Resume,
-    ResumeKept,
     /// The new plan takes the state over as it is.
     SameState,
     /// The new rows are computed from the earlier result.
@@ -38,9 +37,6 @@ pub(super) enum Outcome {
     Rebuild,
     /// With a warning only.
     RebuildWithLoss,
-    /// It is rebuilt, and warns its readers until somebody accepts the loss.
-    StoreLoss,
-    StoreLossAndKeepDropped,
     RefuseLoss,
     RefuseUnpublished,
     RefuseFailingRow,
@@ -84,17 +80,12 @@ pub(super) fn run(before: &Before, mut new: NewView) -> (Outcome, Vec<Question>)
 fn outcome_of(way: Way) -> Outcome {
     match way {
         Way::Resume => Outcome::Resume,
-        Way::ResumeKept(_) => Outcome::ResumeKept,
         Way::Revise(view) if view.plan.new_columns().is_some() => Outcome::Continue,
         Way::Revise(view) if view.plan.refill().is_some() => Outcome::Graft,
         Way::Revise(_) => Outcome::SameState,
         Way::NewBranch(_) => Outcome::NewBranch,
         Way::Rebuild(None) | Way::RebuildRecent(_) => Outcome::Rebuild,
         Way::Rebuild(Some(_)) => Outcome::RebuildWithLoss,
-        Way::RebuildUnasked { keeps_dropped, .. } if keeps_dropped => {
-            Outcome::StoreLossAndKeepDropped
-        }
-        Way::RebuildUnasked { .. } => Outcome::StoreLoss,
     }
 }
 
@@ -119,8 +110,6 @@ pub(super) struct Before {
     is_compacted: bool,
     has_gaps: bool,
     has_failing_row: bool,
-    lacks_saved_result: bool,
-    is_too_big: bool,
 }
 
 pub(super) fn nothing() -> Before {
@@ -143,21 +132,6 @@ pub(super) fn frozen_table() -> Before {
         kind: DefinitionKind::Frozen { result_log_id },
         ..definition(SUMS)
     })
-}
-
-/// A view of [`OTHER_GROUPS`], for which a dropped one of [`SUMS`] was kept.
-pub(super) fn successor() -> Before {
-    let kept = KeptGeneration {
-        definition: definition(SUMS),
-        suspended_at_ms: NOW_MS,
-        resumable_until_ms: NOW_MS + HOUR_MS,
-    };
-    let mut view = definition(OTHER_GROUPS);
-    view.history.loss = Some(Box::new(UnacceptedLoss {
-        reason: "records have expired".to_owned(),
-        kept: Some(kept),
-    }));
-    Before::with(view)
 }
 
 /// A view of [`MEMBER`], whose trunk has only its columns.
@@ -251,18 +225,6 @@ impl Before {
         self
     }
 
-    /// The saved result of the kept generation is gone.
-    pub(super) fn without_saved(mut self) -> Self {
-        self.lacks_saved_result = true;
-        self
-    }
-
-    /// Its owner's budget has no room to keep it.
-    pub(super) fn too_big(mut self) -> Self {
-        self.is_too_big = true;
-        self
-    }
-
     fn answer(&self, question: &Question, answers: &mut Answers) {
         let finding = |is_found: bool| Some(is_found.then(|| "records are gone".to_owned()));
         match question {
@@ -283,8 +245,6 @@ impl Before {
                 let error = Error::new(SqlState::DATATYPE_MISMATCH, "a row fails");
                 answers.failing_row = Some(self.has_failing_row.then_some(error));
             }
-            Question::HasSavedResult => answers.has_saved_result = Some(!self.lacks_saved_result),
-            Question::HasRoomToKeep => answers.has_room_to_keep = Some(!self.is_too_big),
         }
     }
 }
@@ -354,9 +314,9 @@ impl NewView {
         self
     }
 
-    /// Sets `mainstem.sql.views.history` to `protect` or `discard`, as a server's file does.
-    pub(super) fn protect(mut self, protects_history: bool) -> Self {
-        self.settings.protects = Some(protects_history);
+    /// Sets `mainstem.sql.views.history` to `discard`, as a server's file does.
+    pub(super) fn server_discards(mut self) -> Self {
+        self.settings.discards_after_drop = true;
         self
     }
 

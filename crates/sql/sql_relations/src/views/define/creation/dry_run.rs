@@ -58,13 +58,9 @@ impl<'a> ViewCreator<'a> {
 
             let loss = match way {
                 Way::Resume => return Ok((previous.clone(), Forecast::KeepsState)),
-                Way::ResumeKept(view) | Way::Revise(view) => {
-                    return Ok((*view, Forecast::KeepsState));
-                }
+                Way::Revise(view) => return Ok((*view, Forecast::KeepsState)),
                 Way::NewBranch(_) | Way::RebuildRecent(_) => None,
-                Way::Rebuild(Some(loss)) | Way::RebuildUnasked { loss, .. } => match loss {
-                    Loss::Records(text) | Loss::AbandonedSource(text) => Some(text),
-                },
+                Way::Rebuild(Some(Loss::Records(text) | Loss::AbandonedSource(text))) => Some(text),
                 // A topic that is gone has no extent.
                 Way::Rebuild(None) => match answers.sole_history {
                     Some(answer) => answer,

@@ -1,8 +1,6 @@
 //! Answers the questions of a decision from the brokers, one at a time.
 use super::ViewCreator;
-use crate::views::{
-    inputs::budget::has_room_to_keep, progress::Progress, run::losses, succession::saved_result,
-};
+use crate::views::{progress::Progress, run::losses};
 use query::Result;
 use sql_catalog::{
     catalog::definition::{Definition, Extent},
@@ -86,12 +84,6 @@ impl ViewCreator<'_> {
             }
             Question::FailingRow(plan) => {
                 answers.failing_row = Some(Box::pin(self.failing_row(view, &plan)).await?);
-            }
-            Question::HasSavedResult => {
-                answers.has_saved_result = Some(saved_result::exists(self.context, view).await?);
-            }
-            Question::HasRoomToKeep => {
-                answers.has_room_to_keep = Some(has_room_to_keep(self.context, view).await?);
             }
         }
         Ok(())
