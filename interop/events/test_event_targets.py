@@ -47,6 +47,8 @@ def clicks(dev: Dev) -> Iterator[str]:
     declare(dev, name)
     send(dev, name, [1, 2, 2])
     yield name
+    for sink, *_ in dev.query("SHOW SINKS"):
+        dev.query(f"DROP SINK {sink} DELETE TOPIC")
     dev.query(f"DROP SOURCE {name} CASCADE")
 
 
@@ -291,7 +293,7 @@ def test_delivered_events_leave_the_sinks_topic(dev: Dev, clicks: str) -> None:
 
         send(dev, clicks, [3])
         assert_ids(dev, clicks, lambda: service.rows, [1, 2, 2, 3])
-        dev.query(f"DROP SINK {clicks}")
+        dev.query(f"DROP SINK {clicks} DELETE TOPIC")
         until_matches(lambda: own_topics(dev, clicks), [])
 
 
@@ -359,7 +361,37 @@ def test_a_sink_that_is_created_again_overwrites_no_file(
             f"CREATE SINK again FROM {clicks} INTO FILES (url = '{tmp_path}', interval_ms = 0)"
         )
         assert_ids(dev, "again", lambda: read_json(tmp_path / clicks), [1, 2, 2] * copies)
-        dev.query("DROP SINK again")
+        dev.query("DROP SINK again DELETE TOPIC")
+
+
+@pytest.mark.parametrize("name", ["first", "second"])
+def test_a_dropped_sink_delivers_first_and_its_successor_repeats_nothing(
+    dev: Dev, clicks: str, name: str
+) -> None:
+    lake = Iceberg()
+    dev.query(f"CREATE SINK first FROM {clicks} INTO {lake.into}")
+    execute(dev, "FLUSH", "DROP SINK first")
+    assert sorted(it["id"] for it in lake.read(clicks)) == [1, 2, 2]
+
+    send(dev, clicks, [3])
+    dev.query(f"CREATE SINK {name} FROM {clicks} INTO {lake.into}")
+    assert_ids(dev, name, lambda: lake.read(clicks), [1, 2, 2, 3])
+
+
+def test_only_delete_topic_drops_events_that_wait(dev: Dev, clicks: str) -> None:
+    with Service() as service:
+        dev.query(f"CREATE SINK {clicks} FROM {clicks} INTO HTTP (url = '{service.url}')")
+        dev.query(f"FLUSH {clicks}")
+        connector = f"{dev.addresses['connect']}/connectors/{clicks}-sink"
+        fetch(f"{connector}/stop", method="PUT")
+        until_matches(lambda: fetch(f"{connector}/status"), '"tasks":[]')
+        send(dev, clicks, [3])
+        dev.query("FLUSH")
+
+        with pytest.raises(psycopg.Error, match=f"DROP SINK {clicks} DELETE TOPIC"):
+            dev.query(f"DROP SINK {clicks}")
+        dev.query(f"DROP SINK {clicks} DELETE TOPIC")
+        until_matches(lambda: own_topics(dev, clicks), [])
 
 
 FILE = """

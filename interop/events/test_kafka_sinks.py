@@ -43,6 +43,8 @@ UNANSWERED = JOIN.replace("JOIN", "LEFT JOIN") + " AND b.ms > 50 WHERE a.id >= 0
 def clicks(dev):
     clicks = Clicks(dev.addresses["kafka"], dev)
     yield clicks
+    for sink, *_ in dev.query("SHOW SINKS"):
+        dev.query(f"DROP SINK {sink}")
     clicks.query("DROP SOURCE {0} CASCADE")
 
 
@@ -723,10 +725,10 @@ def test_the_life_of_a_sink(dev, clicks):
 
     group = status(dev, clicks)["group"]
     clicks.query("DROP SINK {0}_next DELETE TOPIC")
-    clicks.query("DROP SINK {0}_out")
+    clicks.query("DROP SINK {0}_twin")
+    clicks.query("DROP SOURCE {0}_out")
+    clicks.query("DROP SINK {0}_out DELETE TOPIC")
     until(lambda: group not in str(clicks.producer.list_topics(timeout=120).topics))
-    assert "repeats" in clicks.sink("SELECT id FROM {0}")
-    assert len(clicks.output()) == 30
 
 
 def test_a_file_replaces_its_sinks(start_dev, tmp_path):

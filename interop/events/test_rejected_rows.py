@@ -23,6 +23,8 @@ CITIES = "(SELECT min(who) AS who, city FROM {0}_users GROUP BY city)"
 def clicks(dev):
     clicks = Clicks(dev.addresses["kafka"], dev)
     yield clicks
+    for sink, *_ in dev.query("SHOW SINKS"):
+        dev.query(f"DROP SINK {sink} DELETE TOPIC")
     clicks.query("DROP SOURCE {0} CASCADE")
 
 

@@ -140,3 +140,43 @@ def test_other_windows_are_refused_while_one_is_open(orders):
         orders.sink(minutes)
     orders.send(3, 0, 7200)
     assert [it["sum"] for it in orders.output()] == [101]
+
+
+@pytest.mark.parametrize("query", ["SELECT id FROM {0}", ONCE], ids=["stateless", "once"])
+def test_a_sink_that_returns_or_is_renamed_repeats_no_event(orders, query):
+    create = f"CREATE SINK {{0}}_%s FROM ({query}) INTO KAFKA (topic = '{{0}}_out')"
+    orders.query(create % "out")
+    orders.send(1, 0, 0)
+    orders.output()
+
+    orders.query("DROP SINK {0}_out")
+    orders.send(2, 0, 0)
+    orders.query(create % "out")
+    orders.output()
+    orders.query("DROP SINK {0}_out; " + create % "renamed")
+    orders.send(3, 0, 0)
+    assert [it["id"] for it in orders.output("renamed")] == [1, 2, 3]
+
+    # Whoever empties the target wants all events.
+    orders.query("DROP SINK {0}_renamed")
+    orders.dev.command("topic", "empty", f"{orders.name}_out", "--yes")
+    orders.query(create % "out")
+    assert [it["id"] for it in orders.output()] == [1, 2, 3]
+
+
+def test_a_file_renames_a_sink(orders, tmp_path):
+    def apply(sink, *flags):
+        path = tmp_path / f"{orders.name}.sql"
+        text = f"CREATE SINK {{0}}_{sink} FROM {{0}} INTO KAFKA (topic = '{{0}}_out');"
+        path.write_text(text.replace("{0}", orders.name))
+        run(MAINSTEM, "sql", "apply", path, *flags, "--url", orders.dev.addresses["sql"])
+
+    orders.send(1, 0, 0)
+    apply("out")
+    orders.output()
+
+    with pytest.raises(CommandError, match="--prune"):
+        apply("renamed")
+    apply("renamed", "--prune")
+    orders.send(2, 0, 0)
+    assert [it["id"] for it in orders.output("renamed")] == [1, 2]

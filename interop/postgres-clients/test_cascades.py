@@ -1,4 +1,4 @@
-"""What `DROP ... CASCADE` takes along is reported, and a sink can wait for its input."""
+"""What `DROP ... CASCADE` takes along is reported, and a sink waits for its input."""
 
 import json
 import sqlite3
@@ -10,8 +10,6 @@ from subscriber import with_warnings
 
 from suitekit.servers import folder
 from suitekit.waiting import until_matches
-
-WAIT = "on_cascade = 'wait'"
 
 
 class Project:
@@ -46,9 +44,8 @@ class Project:
             "ALTER TABLE @.mart__tmp RENAME TO mart; COMMIT"
         )
 
-    def into_file(self, table, *options):
-        options = [f"url = 'sqlite:{self.file}'", f"table = '{table}'", *options]
-        return f"INTO JDBC ({', '.join(options)})"
+    def into_file(self, table):
+        return f"INTO JDBC (url = 'sqlite:{self.file}', table = '{table}')"
 
     def target(self, table):
         with sqlite3.connect(self.file) as database:
@@ -71,9 +68,6 @@ class Project:
 def test_health_reports_each_kind_until_it_returns_or_is_confirmed(dev):
     project = Project(dev, "lost")
     project.run(
-        f"CREATE SINK @.copy FROM @.mart {project.into_file('copy')}",
-        f"CREATE SINK @.big FROM (SELECT * FROM @.mart WHERE total > 5) {project.into_file('big')}",
-        "CREATE SINK @.topic FROM @.mart INTO KAFKA (topic = '@-topic')",
         "CREATE MATERIALIZED VIEW @.overall AS SELECT sum(total) FROM @.mart",
         "CREATE VIEW @.report AS TABLE @.mart",
         "CREATE INDEX by_total ON @.mart (total)",
@@ -81,20 +75,15 @@ def test_health_reports_each_kind_until_it_returns_or_is_confirmed(dev):
     project.swap_staged()
     project.create_mart()
 
-    assert project.states() == {}
     assert project.reported() == [
         "note index `lost.by_total",
         "note view `lost.report",
         "warning materialized view `lost.overall",
-        "warning sink `lost.big",
-        "warning sink `lost.copy",
-        "warning sink `lost.topic",
     ]
 
     # Without IF EXISTS, a missing object is still an error.
-    with pytest.raises(psycopg.errors.UndefinedObject):
-        project.run("DROP SINK @.copy")
-    project.run(f"CREATE SINK @.copy FROM @.mart {project.into_file('copy')}")
+    with pytest.raises(psycopg.errors.UndefinedTable):
+        project.run("DROP VIEW @.report")
     project.run("CREATE INDEX other_name ON @.mart (total)")
     for finding in about(dev, "`lost."):
         project.run(finding.split("`")[-2])
@@ -119,9 +108,9 @@ def test_waiting_sinks_go_on_after_each_run(dev):
     project = Project(dev, "waits")
     big = "(SELECT * FROM @.mart WHERE total > 15)"
     project.run(
-        f"CREATE SINK @.copy FROM @.mart {project.into_file('copy', WAIT)}",
-        f"CREATE SINK @.big FROM {big} {project.into_file('big', WAIT)}",
-        f"CREATE SINK @.topic FROM @.mart INTO KAFKA (topic = '@-topic', {WAIT})",
+        f"CREATE SINK @.copy FROM @.mart {project.into_file('copy')}",
+        f"CREATE SINK @.big FROM {big} {project.into_file('big')}",
+        "CREATE SINK @.topic FROM @.mart INTO KAFKA (topic = '@-topic')",
         "FLUSH",
     )
 
@@ -150,7 +139,7 @@ def test_a_waiting_sink_repeats_no_event(dev):
     view = "CREATE VIEW public.{} AS SELECT n FROM taps WHERE n > {}".format
     dev.query("CREATE SOURCE taps (n int) FROM KAFKA")
     dev.query(view("tapped", 0))
-    dev.query(f"CREATE SINK passed FROM tapped INTO KAFKA (topic = 'passed', {WAIT})")
+    dev.query("CREATE SINK passed FROM tapped INTO KAFKA (topic = 'passed')")
 
     # The last view has another meaning, so the sink is replaced.
     for number, least in [(1, 0), (2, 0), (4, 3)]:
@@ -167,10 +156,35 @@ def test_a_waiting_sink_repeats_no_event(dev):
     assert sorted(int(it) for (it,) in numbers) == [1, 2, 3, 3, 4, 5]
 
 
+def test_a_script_creates_the_sinks_again_that_have_waited(dev):
+    project = Project(dev, "again")
+    dev.command("topic", "create", "again-taps")
+    project.run("CREATE SOURCE @.taps (n int) FROM KAFKA (topic = '@-taps')")
+
+    for number in [1, 2]:
+        dev.produce("again-taps", [f'{{"n": {number}}}'])
+        project.run(
+            "DROP VIEW IF EXISTS @.tapped CASCADE",
+            "CREATE VIEW @.tapped AS TABLE @.taps",
+            "CREATE SINK @.passed FROM @.tapped INTO KAFKA (topic = '@-passed')",
+            "FLUSH @.passed",
+        )
+        project.swap_staged()
+        project.create_mart()
+        project.run(f"CREATE SINK @.copy FROM @.mart {project.into_file('copy')}", "FLUSH @.copy")
+
+    assert sorted(it["n"] for it in project.records("passed")) == [1, 2]
+    assert project.target("copy") == [("Bern", 10), ("Oslo", 20)]
+    with pytest.raises(psycopg.Error, match="already exists"):
+        project.run("CREATE SINK @.passed FROM @.tapped INTO KAFKA (topic = '@-passed')")
+    with pytest.raises(psycopg.Error, match="on_cascade was removed"):
+        project.run("CREATE SINK @.old FROM @.mart INTO KAFKA (topic = 'x', on_cascade = 'wait')")
+
+
 def test_a_waiting_sink_reports_an_input_that_does_not_fit(dev):
     project = Project(dev, "unfit")
     query = "(SELECT city, total FROM @.mart)"
-    project.run(f"CREATE SINK @.topic FROM {query} INTO KAFKA (topic = '@-topic', {WAIT})")
+    project.run(f"CREATE SINK @.topic FROM {query} INTO KAFKA (topic = '@-topic')")
     project.swap_staged()
     project.mart = project.mart.replace("AS total", "AS revenue")
     _, warnings = with_warnings(dev, f"CREATE MATERIALIZED VIEW unfit.mart AS {project.mart}")
@@ -179,7 +193,7 @@ def test_a_waiting_sink_reports_an_input_that_does_not_fit(dev):
 
     query = "(SELECT city, revenue AS total FROM @.mart)"
     project.run(
-        f"CREATE OR REPLACE SINK @.topic FROM {query} INTO KAFKA (topic = '@-topic', {WAIT})",
+        f"CREATE OR REPLACE SINK @.topic FROM {query} INTO KAFKA (topic = '@-topic')",
         "INSERT INTO @.sales VALUES (3, 'Rome', 7)",
         "FLUSH @.topic",
     )

@@ -92,9 +92,7 @@ class Dbt(Case):
         for server in pair():
             server.query("INSERT INTO orders (id, country, price) VALUES (100, 'IS', 9000)")
         ours = pair()[0]
-        ours.query(
-            "CREATE SINK goals FROM marts.totals INTO KAFKA (topic = 'out', on_cascade = 'wait')"
-        )
+        ours.query("CREATE SINK goals FROM marts.totals INTO KAFKA (topic = 'out')")
         ours.query("FLUSH")
         self.assertIn(("IS", 9000, 4), ours.query("TABLE marts.report"))
         self.assertNotEqual(ours.query("TABLE marts.best"), [(9000,)])

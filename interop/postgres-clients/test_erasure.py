@@ -218,8 +218,7 @@ def test_after_the_time_of_doctor_a_value_is_only_where_it_says(start_dev, tmp_p
     assert [it for it in of_topics if not any(f"/{name}" in it for name in allowed)] == []
 
     # Those two also have it in the files that all relations share. Without them, no file has it.
-    dev.query("DROP SINK enriched")
-    dev.command("topic", "delete", "enriched", "--yes")
+    dev.query("DROP SINK enriched DELETE TOPIC")
     dev.query("DROP TABLE frozen DELETE TOPIC")
     await_doctor(dev)
     assert files_with(tmp_path, mark) == set()

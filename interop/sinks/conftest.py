@@ -13,7 +13,7 @@ def name(dev: Dev) -> Iterator[str]:
     """A new name for a table and its sink. The sink is dropped afterwards."""
     name = f"t{next(NUMBERS)}"
     yield name
-    dev.query(f"DROP SINK IF EXISTS {name}")
+    dev.query(f"DROP SINK IF EXISTS {name} DELETE TOPIC")
 
 
 @pytest.fixture(scope="module")

@@ -106,6 +106,7 @@ def test_a_team_delivers_events_and_queries(site: Site) -> None:
     site.run("ada", 'produce shop-taps {"id":1}')
     await_rows(site.copy, "SELECT sum(id) FROM taps", [(6,)])
     site.query("bob", "DROP SOURCE shop.taps CASCADE")
+    site.query("bob", "DROP SINK shop.taps")
 
 
 def test_a_team_follows_a_database(site: Site) -> None:

@@ -74,6 +74,8 @@ def test_the_connector_follows_the_catalog(dev: Dev, postgres: Server, name: str
     await_rows(postgres, f"TABLE {name}", [(2,)])
 
     dev.query(f"DROP TABLE {name} CASCADE")
+    await_status(dev, name, "waits for its input")
+    dev.query(f"DROP SINK {name}")
     until_matches(lambda: json.loads(fetch(connectors)), [])
     assert postgres.query(f"TABLE {name}") == [(2,)]
 

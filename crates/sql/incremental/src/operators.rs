@@ -218,7 +218,12 @@ fn open_without_expiry(
             return Ok(Box::new(PartialAggregate::new(plan, number, key)?));
         }
         StepKind::Share(output) => return Ok(Box::new(share::Share(*output))),
-        StepKind::Emit => return Ok(Box::new(emit::Emit::open(plan.state_number(number), state)?)),
+        StepKind::Emit => {
+            return Ok(Box::new(emit::Emit::open(
+                plan.state_number(number),
+                state,
+            )?));
+        }
         StepKind::Publish => return Ok(Box::new(publish::Publish::open(plan, number, state)?)),
     };
 

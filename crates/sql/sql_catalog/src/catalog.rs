@@ -10,6 +10,7 @@ pub mod connectors;
 pub mod definition;
 pub mod deployments;
 pub(crate) mod drift;
+pub mod dropped_sinks;
 pub mod errors;
 pub mod former_relations;
 pub mod functions;

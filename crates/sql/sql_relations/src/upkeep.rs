@@ -17,6 +17,7 @@ mod table_checks;
 mod table_return;
 mod topic_deadlines;
 mod view_topics;
+mod waiting_sinks;
 
 use crate::running::Relations;
 use problems::Problems;
@@ -30,6 +31,7 @@ pub fn start(relations: &Arc<Relations>, problems: &Arc<Problems>) {
     job::spawn(table_checks::TableChecks::default(), relations, problems);
     job::spawn(table_return::TableReturn::default(), relations, problems);
     job::spawn(discarded_totals::DiscardedTotals, relations, problems);
+    job::spawn(waiting_sinks::WaitingSinks, relations, problems);
     job::spawn(view_topics::ViewTopics::default(), relations, problems);
 
     if let Some(deadline) = Deadline::of(&relations.service.environment) {

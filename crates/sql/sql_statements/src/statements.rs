@@ -35,6 +35,7 @@ pub mod scope;
 pub mod script;
 pub mod session;
 pub mod settlement;
+mod sink_drops;
 mod sink_flush;
 mod sink_formats;
 mod sink_topics;

@@ -7,6 +7,7 @@ mod objects;
 mod pauses;
 mod pruning;
 mod readers;
+mod renamed_sinks;
 mod tables;
 mod views;
 

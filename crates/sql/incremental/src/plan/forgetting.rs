@@ -119,12 +119,15 @@ impl Walk<'_> {
             }
             Operation::Aggregate(aggregation) => {
                 let key = input.iter().take(aggregation.key_count).cloned();
-                self.has_expired(step, input, is_group).then(|| key.collect())
+                self.has_expired(step, input, is_group)
+                    .then(|| key.collect())
             }
-            Operation::Top(_) | Operation::Window(_) => {
-                self.has_expired(step, input, is_group).then(|| input.clone())
-            }
-            Operation::Close(_) => self.has_expired(step, input, |_| true).then(|| input.clone()),
+            Operation::Top(_) | Operation::Window(_) => self
+                .has_expired(step, input, is_group)
+                .then(|| input.clone()),
+            Operation::Close(_) => self
+                .has_expired(step, input, |_| true)
+                .then(|| input.clone()),
             // A session can have begun at any time.
             _ => None,
         }

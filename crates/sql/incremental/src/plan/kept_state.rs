@@ -8,7 +8,7 @@
 use super::{Step, StepKind, ViewPlan};
 use query::{
     Type,
-    algebra::{Expression, Expiry, Operation, Source},
+    algebra::{Expiry, Expression, Operation, Source},
 };
 use std::sync::Arc;
 
@@ -132,7 +132,8 @@ impl Terms {
     /// Returns the step and the content of each operator, up to the last one that stores something.
     fn trace<'a>(&mut self, plan: &'a ViewPlan) -> (Vec<usize>, Vec<Content<'a>>) {
         let steps = &plan.0.layout.steps;
-        let has_state = |step: &Step| matches!(&step.kind, StepKind::Compute(it) if !it.is_stateless());
+        let has_state =
+            |step: &Step| matches!(&step.kind, StepKind::Compute(it) if !it.is_stateless());
         let end = steps.iter().rposition(has_state).map_or(0, |it| it + 1);
 
         let mut outputs = Vec::<Rows>::new();

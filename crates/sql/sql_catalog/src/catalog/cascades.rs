@@ -1,6 +1,6 @@
 //! Pure: remembers what `DROP ... CASCADE` has taken along, so that nothing ends unnoticed.
 //!
-//! Tools such as dbt drop a view with all above it, and create again only what they know. So health
+//! Tools such as dbt drop a view with the views above it, and create again only what they know. So health
 //! reports each such object until it exists again, somebody confirms its end, or five days have
 //! passed. Release 0.4.0 ignores these entries of a command.
 use super::{

@@ -31,7 +31,8 @@ pub struct ManagedConnector {
     /// What its statement has after the system, with a reference in the place of each plain secret.
     #[serde(default)]
     pub clause: String,
-    /// Set for `on_cascade = 'wait'`, unless it has an unlisted view. Release 0.4.0 cannot let it wait.
+    /// Set for the sink of a relation. That of a schema has it only from `on_cascade = 'wait'` of
+    /// release 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<InputWait>,
 }

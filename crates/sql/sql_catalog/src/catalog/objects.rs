@@ -31,6 +31,8 @@ pub struct Objects {
     pub dropped: BTreeMap<String, (Arc<Relation>, i64)>,
     /// The same for the latest dropped tables, by the ids of their topics.
     pub dropped_tables: BTreeMap<String, (Arc<Relation>, i64)>,
+    /// The latest dropped sinks of events, by the ids of their unlisted views.
+    pub dropped_sinks: BTreeMap<RelationId, Arc<super::dropped_sinks::DroppedSink>>,
     /// What `CASCADE` has dropped, and what does not exist again.
     pub cascaded: BTreeMap<String, Arc<super::cascades::CascadedObject>>,
     /// The latest dropped relations that had a topic, the oldest first.

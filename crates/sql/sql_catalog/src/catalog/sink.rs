@@ -26,7 +26,7 @@ pub struct SinkView {
     pub name: String,
     /// The word after `INTO`.
     pub system: String,
-    /// Its inputs that were dropped, if it has `on_cascade = 'wait'`.
+    /// Its inputs that `CASCADE` has dropped, also those that have returned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaited: Vec<AwaitedInput>,
     /// They are stored as those of any other relation.

@@ -1,4 +1,4 @@
-//! Pure: lets a sink with `on_cascade = 'wait'` outlast its input, and finds that when it returns.
+//! Pure: lets a sink outlast the `DROP ... CASCADE` of its input, and finds that when it returns.
 //!
 //! A waiting sink stays in the catalog, and so keeps its connector, its offsets and its state. It
 //! refers to a relation that no longer exists, and remembers how that was called.
@@ -7,11 +7,12 @@
 //! |---|---|---|
 //! | a relation | Its connector gets no table. | The same command gives it the new relation. |
 //! | a query | The workers of its unlisted view pause. | The servers replace that view, which resumes if it means the same. |
-//! | a schema | Its connector gets no table. | It delivers whatever the schema has. |
+//! | a schema, if release 0.5.0 has asked for that | Its connector gets no table. | It delivers whatever the schema has. |
 //!
 //! Only a relation of the earlier owner or of the sink's owner counts. Otherwise anybody who may
 //! take the name could write to the sink's target.
 use super::{
+    cascades::Cascade,
     connectors::{ManagedConnector, Role},
     definition::Definition,
     objects::{Objects, Privileges},
@@ -21,10 +22,10 @@ use query::definition::Name;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The name of the option among those of an unlisted view.
-pub(super) const ON_CASCADE: &str = "on_cascade";
+/// For how long a sink waits. Until then, a new sink may also take its name.
+pub const WAIT_MS: i64 = 5 * 24 * 3_600_000;
 
-/// What a sink with a connector and without a query stores for `on_cascade = 'wait'`.
+/// What a sink with a connector and without a query stores about its input.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct InputWait {
@@ -32,6 +33,9 @@ pub struct InputWait {
     pub written_name: Option<String>,
     /// Set while that relation is gone.
     pub awaited: Option<AwaitedInput>,
+    /// When it has last begun to wait. Release 0.5.0 has not noted that, and its sinks wait for ever.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped_at_ms: Option<i64>,
 }
 
 /// A dropped relation that a sink reads.
@@ -44,16 +48,20 @@ pub struct AwaitedInput {
     written_name: String,
     last_name: String,
     owner: Option<String>,
+    /// Release 0.5.0 has not noted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    dropped_at_ms: Option<i64>,
 }
 
 impl AwaitedInput {
-    fn new(dropped: &Relation, written_name: &str) -> Self {
+    fn new(dropped: &Relation, written_name: &str, time_ms: i64) -> Self {
         Self {
             id: dropped.id,
             schema: dropped.schema.clone(),
             written_name: written_name.to_owned(),
             last_name: dropped.name.clone(),
             owner: principal(&dropped.privileges),
+            dropped_at_ms: Some(time_ms),
         }
     }
 
@@ -82,10 +90,15 @@ fn principal(object: &Privileges) -> Option<String> {
 }
 
 impl Relation {
-    /// Whether it is the unlisted view of a sink with `on_cascade = 'wait'`.
-    pub fn outlasts_inputs(&self) -> bool {
-        let option = self.latest_query().option(ON_CASCADE);
-        self.is_unlisted() && option.is_some_and(|it| it.eq_ignore_ascii_case("wait"))
+    /// Returns when it has begun to wait, if it still does.
+    pub fn waits_since_ms(&self) -> Option<i64> {
+        self.awaited_input()?.dropped_at_ms
+    }
+
+    /// Returns when it has last outlasted an input, which may have returned since.
+    pub fn outlasted_at_ms(&self) -> Option<i64> {
+        let awaited = self.sink()?.awaited.iter();
+        awaited.filter_map(|it| it.dropped_at_ms).max()
     }
 
     /// Returns the first dropped relation that its latest query reads.
@@ -107,19 +120,19 @@ impl Relation {
 }
 
 impl Objects {
-    /// Puts the unlisted view of a sink back, whose inputs were in the catalog `before`.
-    pub fn let_view_wait(&mut self, view: &Relation, before: &Self) {
+    /// Puts the unlisted view of a sink back, whose inputs a statement has dropped.
+    pub fn let_view_wait(&mut self, view: &Relation, cascade: &Cascade<'_>) {
         let mut waiting = view.clone();
         let known = view.inputs().filter_map(|it| view.awaited_as(it));
         let mut awaited = Vec::from_iter(known.cloned());
 
         for input in waiting.inputs_mut() {
-            if let Some(read) = before.by_target(&input.target)
+            if let Some(read) = cascade.before.by_target(&input.target)
                 && !self.relations.contains_key(&read.id)
             {
                 // A name of ksqlDB's dialect would mean the next view of that name at once.
                 input.target = Target::View(read.id);
-                awaited.push(AwaitedInput::new(read, &input.name));
+                awaited.push(AwaitedInput::new(read, &input.name, cascade.time_ms));
             }
         }
 
@@ -129,14 +142,16 @@ impl Objects {
         self.put(waiting);
     }
 
-    /// Lets a sink of a relation or a schema wait, whose input was in the catalog `before`.
-    pub fn let_connector_wait(&mut self, sink: &ManagedConnector, before: &Self) {
+    /// Lets a sink of a relation wait, whose input a statement has dropped.
+    pub fn let_connector_wait(&mut self, sink: &ManagedConnector, cascade: &Cascade<'_>) {
         let mut waiting = sink.clone();
-        if let (Role::RelationSink { input, .. }, Some(wait)) = (&sink.role, &mut waiting.wait)
-            && let Some(dropped) = before.relations.get(input)
+        let wait = waiting.wait.get_or_insert_default();
+        wait.dropped_at_ms = Some(cascade.time_ms);
+        if let Role::RelationSink { input, .. } = &sink.role
+            && let Some(dropped) = cascade.before.relations.get(input)
         {
             let name = wait.written_name.as_ref().unwrap_or(&dropped.name);
-            wait.awaited = Some(AwaitedInput::new(dropped, name));
+            wait.awaited = Some(AwaitedInput::new(dropped, name, cascade.time_ms));
         }
         self.connectors.insert(waiting.id, Arc::new(waiting));
     }

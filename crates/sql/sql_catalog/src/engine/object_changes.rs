@@ -231,7 +231,10 @@ impl Engine {
             let message = "another view has taken the topic that was to be deleted";
             return Err(Error::new(codes::SERIALIZATION_FAILURE, message));
         }
-        if changes.is_empty() && !deleted.is_some_and(|it| self.objects.dropped.contains_key(it)) {
+        let is_of_dropped = |topic: &str| {
+            self.objects.dropped.contains_key(topic) || self.objects.has_dropped_sink_of(topic)
+        };
+        if changes.is_empty() && !deleted.is_some_and(is_of_dropped) {
             return Ok(None);
         }
         for view in changes.views.values().flatten() {
@@ -279,6 +282,15 @@ impl Engine {
             old_defaults::add_to_options(command, relation);
         }
 
+        for connector in changes.connectors.values_mut().flatten() {
+            let name_of = |id: RelationId| {
+                let changed = changes.views.get(&id).and_then(Option::as_ref);
+                let relation = changed.or(self.objects.relations.get(&id).map(|it| &**it));
+                relation.map(|it| it.name.clone())
+            };
+            old_defaults::let_sink_wait(connector, name_of);
+        }
+
         let earlier = (self.catalog.objects.clone(), self.guest.boxed_clone());
         if let Err(error) = self.change_objects(&changes) {
             (self.catalog.objects, self.guest) = earlier;
@@ -309,6 +321,14 @@ impl Engine {
             self.check_name_is_free(view)?;
         }
 
+        for view in &old_views {
+            if changes.views[&view.id].is_none()
+                && let Some(sink) = self.objects.as_dropped_sink(view, changes.time_ms)
+            {
+                self.objects.dropped_sinks.insert(view.id, Arc::new(sink));
+            }
+        }
+
         update(&mut self.objects.schemas, &changes.schemas);
         update(
             &mut self.objects.built_in_schemas,
@@ -320,6 +340,8 @@ impl Engine {
         update(&mut self.objects.connectors, &changes.connectors);
         update(&mut self.objects.cascaded, &changes.cascaded);
         self.objects.forget_returned_objects();
+        self.objects
+            .forget_dropped_sinks(changes.deleted_topic.as_deref(), changes.time_ms);
         self.objects.reattach_connectors();
         let new_views = Vec::from_iter(changes.views.values().flatten());
         self.guest
@@ -503,7 +525,17 @@ impl Catalog {
                     .map(|it| wanted(view, &it.definition, ViewRole::Building)),
             );
         }
-        for (view, time_ms) in self.objects.dropped.values() {
+        let dropped_views = self
+            .objects
+            .dropped
+            .values()
+            .map(|(view, time_ms)| (view, time_ms));
+        let dropped_sinks = self
+            .objects
+            .dropped_sinks
+            .values()
+            .map(|it| (&it.view, &it.time_ms));
+        for (view, time_ms) in dropped_views.chain(dropped_sinks) {
             all.extend(view.definition().map(|it| WantedView {
                 dropped_at_ms: Some(*time_ms),
                 ..wanted(view, it, ViewRole::Suspended)

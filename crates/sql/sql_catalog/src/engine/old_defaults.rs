@@ -7,7 +7,11 @@ use super::{
     Command,
     settings::{COLLECT_LIMITS, REOPENS_SESSIONS},
 };
-use crate::catalog::relation::{Relation, ViewQuery};
+use crate::catalog::{
+    connectors::{ManagedConnector, Role},
+    relation::{Relation, RelationId, ViewQuery},
+    waiting_sinks::InputWait,
+};
 use std::collections::BTreeMap;
 
 const HAS_COLLECT_LIMITS: &str = "mainstem.collect.limits";
@@ -15,6 +19,8 @@ pub const CLOSES_SESSIONS: &str = "mainstem.closes.sessions";
 
 /// An option of views and sinks up to release 0.5.0.
 pub(crate) const REMOVED_LATE_AFTER: &str = "late_after";
+/// An option of sinks up to release 0.5.0.
+pub(crate) const REMOVED_ON_CASCADE: &str = "on_cascade";
 
 const OLD_DEFAULTS: &[OldDefault] = &[
     OldDefault {
@@ -121,11 +127,33 @@ pub(super) fn add_to_settings(
     }
 }
 
+/// Up to release 0.5.0, only a sink with `on_cascade = 'wait'` has stored the name of its input.
+pub(super) fn let_sink_wait(
+    sink: &mut ManagedConnector,
+    name_of: impl Fn(RelationId) -> Option<String>,
+) {
+    for value in ["wait", "drop"] {
+        let option = format!("{REMOVED_ON_CASCADE} = '{value}'");
+        for item in [format!(", {option}"), format!("{option}, ")] {
+            sink.clause = sink.clause.replace(&item, "");
+        }
+    }
+
+    if let Role::RelationSink { input, .. } = sink.role {
+        sink.wait.get_or_insert_with(|| InputWait {
+            written_name: name_of(input),
+            ..InputWait::default()
+        });
+    }
+}
+
 /// Takes from a stored relation the options that no statement has any more.
 fn drop_removed_options(relation: &mut Relation) {
     let drop_from = |query: &mut ViewQuery| {
         let options = &mut query.options;
-        options.retain(|(name, _)| !name.eq_ignore_ascii_case(REMOVED_LATE_AFTER));
+        for removed in [REMOVED_LATE_AFTER, REMOVED_ON_CASCADE] {
+            options.retain(|(name, _)| !name.eq_ignore_ascii_case(removed));
+        }
     };
 
     drop_from(&mut relation.query);

@@ -271,9 +271,6 @@ options! {
     /// The number of workers. By default there is one for each partition of the source, and only
     /// one if the sink stores something.
     SINK_WORKERS: Number = Number(1..=MAX_WORKERS), "workers";
-    /// Whether `DROP ... CASCADE` of its input drops the sink, or lets it wait until that returns.
-    ON_CASCADE: Choice<bool> = Choice::of(&[("drop", false), ("wait", true)]),
-        "on_cascade", default "drop";
     /// Whether a bad record stops the sink. Without it, a result that changes is withheld while a
     /// row fails.
     SINK_ON_ERROR: Choice<bool> = SKIPS_ERRORS, "on_error", default "skip";

@@ -1,6 +1,6 @@
 //! Which statement has which options, in the order in which its hint lists them.
 use super::{Declaration, declared, enumeration, invalid, repeated, values::Given, with_alias};
-use crate::engine::old_defaults::REMOVED_LATE_AFTER;
+use crate::engine::old_defaults::{REMOVED_LATE_AFTER, REMOVED_ON_CASCADE};
 use query::{
     Error, Result,
     definition::{CreateView, Kind},
@@ -58,12 +58,12 @@ statements! {
         SINK_TIMESTAMP, SINK_HEADERS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
         CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, SINK_TOMBSTONES,
         SINK_SCHEMA, SINK_SCHEMA_VERSION, SINK_SCHEMA_MESSAGE, SINK_KEY_SCHEMA,
-        SINK_KEY_SCHEMA_VERSION, SINK_KEY_SCHEMA_MESSAGE, ON_CASCADE,
+        SINK_KEY_SCHEMA_VERSION, SINK_KEY_SCHEMA_MESSAGE,
     ];
     /// What any other sink of a query has for its unlisted view, beside the options of its connector.
     SINK_QUERY: KafkaSink = [
         SINK_PARTITIONS, REPLICAS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
-        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, ON_CASCADE,
+        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS,
     ];
     JDBC_SINK: ConnectorSink = [URL, USER, PASSWORD, SCHEMA, SCHEMAS, TRIGGERS, NEW_COLUMNS];
     ICEBERG_SINK: ConnectorSink = [WAREHOUSE, URL, CATALOG, NAMESPACE];
@@ -83,7 +83,6 @@ pub(super) const DELIVERY_OPTIONS: &[&Declaration] = &[
     &declared::DECIMALS,
     &declared::ZERO_DATES,
     &declared::TABLE,
-    &declared::ON_CASCADE,
 ];
 
 /// Returns the options of a view or a sink in their [stored spelling](Statement::stored_spelling).
@@ -117,6 +116,10 @@ impl Statement {
             _ if self.is_same_name(REMOVED_LATE_AFTER, name) => (
                 format!("the option {REMOVED_LATE_AFTER} was removed"),
                 "Leave it out. A row always counts while its window is open.".to_owned(),
+            ),
+            _ if name == REMOVED_ON_CASCADE => (
+                format!("the option {REMOVED_ON_CASCADE} was removed"),
+                "Leave it out. A sink always waits for an input that CASCADE drops.".to_owned(),
             ),
             StatementKind::Source => (
                 format!("unrecognized parameter \"{name}\""),

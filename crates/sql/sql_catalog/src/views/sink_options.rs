@@ -259,15 +259,3 @@ fn find_column(option: &str, name: &str, columns: &[Column]) -> Result<usize> {
             .with_hint(format!("Its columns are {names}."))
         })
 }
-
-/// Whether a sink of any kind has `on_cascade = 'wait'`.
-pub fn waits_for_input(create: &CreateSink) -> Result<bool> {
-    let option = declared::ON_CASCADE;
-    match create.options.iter().find(|(name, _)| name == option.name) {
-        Some((_, OptionValue::Plain(text))) => option.parse(text),
-        Some((name, OptionValue::Secret(_))) => {
-            Err(invalid(format!("the option {name} takes no SECRET")))
-        }
-        None => Ok(false),
-    }
-}

@@ -104,6 +104,21 @@ pub fn event_settings(
     Ok(settings)
 }
 
+/// Whether two sinks of events write to the same place. In doubt they do not, because a new target
+/// must get all events.
+pub fn share_target(one: &Settings, other: &Settings) -> bool {
+    // A service is known by its URL alone.
+    let is_service = one.contains_key("http.api.url");
+    let chooses_target = |key: &&String| {
+        let is_own = *key == "topics" || (is_service && *key == EVENT_TARGET);
+        let is_tuning = is_event_setting(key) || key.contains("interval");
+        !(is_own || is_tuning || key.contains("password"))
+    };
+
+    let mut keys = one.keys().chain(other.keys()).filter(chooses_target);
+    keys.all(|key| one.get(key) == other.get(key))
+}
+
 /// Returns the namespace into which a sink of Iceberg writes its events or its table.
 pub fn iceberg_namespace(settings: &Settings) -> Option<&str> {
     match settings.get(ICEBERG_TABLES) {

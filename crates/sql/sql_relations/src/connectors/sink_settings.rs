@@ -82,8 +82,6 @@ pub fn sink_settings(create: &CreateSink, schema: &str) -> Result<(Settings, Opt
         }
     }
     let table = sink.options.take(&declared::TABLE);
-    // The catalog stores that, and not the connector.
-    sink.options.take(&declared::ON_CASCADE);
     if table.as_deref() == Some("") {
         return Err(invalid("the option table is empty".to_owned()));
     }

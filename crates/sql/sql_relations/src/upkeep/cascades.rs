@@ -39,8 +39,7 @@ fn missed_object(relations: &Relations, object: &CascadedObject) -> Problem {
     let (effect, remedy) = match &object.kind {
         CascadedKind::Sink => (
             ", so its target is no longer updated".to_owned(),
-            "create it again, with `on_cascade = 'wait'` if its input is dropped regularly"
-                .to_owned(),
+            "create it again".to_owned(),
         ),
         CascadedKind::MaterializedView => {
             let until_ms = object.time_ms + relations.views.resumption_ms();
@@ -110,8 +109,10 @@ fn waiting_view(relations: &Relations, objects: &Objects, view: &Relation) -> Op
 fn waiting(input: &str) -> Problem {
     Problem {
         what: format!("delivers nothing: it waits for its input {input}, which was dropped"),
-        next_step: "create that again, as its earlier owner or the sink's; or drop the sink"
-            .to_owned(),
+        next_step:
+            "create that again, as its earlier owner or the sink's, within five days; or drop \
+                    the sink"
+                .to_owned(),
         ..Problem::default()
     }
 }

@@ -8,7 +8,9 @@ use sql_catalog::{
     catalog::relation::{Relation, RelationId},
     engine::{Engine, object_changes::Edit},
 };
-use sql_relations::{connectors::connect::TargetState, relations::tables::transaction::TableTransaction};
+use sql_relations::{
+    connectors::connect::TargetState, relations::tables::transaction::TableTransaction,
+};
 use sql_runtime::{
     request::{
         failure::{Failure, FailureKind},

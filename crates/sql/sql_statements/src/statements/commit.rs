@@ -5,6 +5,7 @@ use super::{
     connectors,
     naming::topic_names,
     scope::{Client, Scope},
+    sink_drops,
     sink_formats::NewSink,
     sink_topics, source_flush, upward_rebuilds,
 };
@@ -16,7 +17,7 @@ use sql_catalog::{
     catalog::{
         definition::{Definition, DefinitionKind},
         objects::Objects,
-        relation::{Generations, Relation, RelationId, Replacement, ViewQuery},
+        relation::{Generations, Relation, RelationId, Replacement, Target, ViewQuery},
     },
     engine::{Session, object_changes::Edit},
     views::{
@@ -109,7 +110,9 @@ pub(super) fn commit_below_readers(
     }
 
     let changed = Edit::connector_changes(&edits);
+    sink_drops::deliver_waiting_events(client, committed.objects(), &changed, &edits)?;
     connectors::release_changed(client, &changed)?;
+    sink_drops::delete_delivered_events(client, committed.objects(), &changed)?;
 
     edits.iter_mut().for_each(Edit::keep_permanent);
     let write = objects::commit(&client.service.engine, &client.service.commands, &edits);
@@ -238,7 +241,11 @@ pub fn define(
     make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
 ) -> Result<Relation> {
     let mut options = ViewOptions::of(&view)?;
-    let replaced = committed.relations.get(&view.id);
+    let returned = committed.dropped_sinks.get(&view.id).map(|it| &it.view);
+    if returned.is_some() {
+        check_limit(scope, &view)?;
+    }
+    let replaced = committed.relations.get(&view.id).or(returned);
     let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
         (Some(old), Some(new)) if old != new => {
             let error = Error::new(
@@ -364,7 +371,15 @@ pub fn define(
     };
     let generations = match replaced.filter(|old| old.definition().is_none_or(needs_swap)) {
         Some(old) => {
-            let running = running_query(old, committed, scope.objects());
+            let mut running = running_query(old, committed, scope.objects());
+            if old.emits() && view.sink().is_some_and(|it| it.awaited.is_empty()) {
+                // A dropped sink only ends its epoch, and its inputs may have gone after it.
+                running.inputs.retain(|it| match &it.target {
+                    Target::View(id) => scope.objects().relations.contains_key(id),
+                    Target::Declared(name) => scope.engine().is_declared(name),
+                    _ => true,
+                });
+            }
             let query = std::mem::replace(&mut view.query, running);
             Generations {
                 current: old.definition().cloned(),

@@ -148,7 +148,9 @@ fn start(client: &Client, connector: &ManagedConnector) -> Result<()> {
     let displaced = &client.control.displaced_connectors;
     let earlier = displaced.lock().remove(&connector.connector_name());
     let state = earlier.unwrap_or(TargetState::Running);
-    client.control.wait(reach(client, connector)?.provide(state))?
+    client
+        .control
+        .wait(reach(client, connector)?.provide(state))?
 }
 
 /// `SHOW SINKS`.

@@ -10,6 +10,7 @@ mod query_sink;
 mod remove;
 mod revise;
 mod sink;
+mod sink_succession;
 pub mod source;
 mod source_choice;
 mod source_formats;
@@ -94,6 +95,13 @@ impl<'a> Editor<'a> {
                 deletes_topic: true,
                 ..
             } if let Some(view) = self.dropped_view(names) => self.purge(&view),
+            Change::Drop {
+                kind: Kind::Sink,
+                names,
+                if_exists: false,
+                deletes_topic: true,
+                ..
+            } if let Some(view) = self.dropped_sink(names) => self.purge(&view),
             Change::Drop {
                 kind,
                 names,

@@ -105,6 +105,7 @@ impl Planner<'_> {
     pub(super) fn query_sink(&mut self, text: &str, mut create: CreateSink) -> Result<()> {
         let name = qualified(&create.name);
         let label = self.declare_object(Kind::Sink, &name.to_string())?;
+        self.drop_renamed_sink(&create)?;
         let mut new = Editor::new(&self.scope()?)?.new_query_sink(&create)?;
         let accepts_loss = take_accepted_loss(&mut new.view.query.options);
 
@@ -204,10 +205,6 @@ impl Planner<'_> {
     }
 
     fn is_same_sink(&self, old: &ManagedConnector, create: &CreateSink) -> Result<bool> {
-        if old.wait.is_some() != sql_catalog::views::sink_options::waits_for_input(create)? {
-            return Ok(false);
-        }
-
         Ok(match (&create.input, &old.role) {
             (SinkInput::Schema(schema), Role::SchemaSink { input, except }) => {
                 schema == input

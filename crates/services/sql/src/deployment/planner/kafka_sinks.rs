@@ -14,6 +14,7 @@ impl Planner<'_> {
     pub(super) fn kafka_sink(&mut self, text: &str, mut create: CreateSink) -> Result<()> {
         let name = qualified(&create.name);
         let label = self.declare_object(Kind::Sink, &name.to_string())?;
+        self.drop_renamed_sink(&create)?;
 
         let mut options = plain_options(&create)?;
         let accepts_loss = take_accepted_loss(&mut options);

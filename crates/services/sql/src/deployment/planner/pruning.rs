@@ -168,6 +168,8 @@ impl Planner<'_> {
         for view in before.relations.values().filter(|it| !it.is_captured()) {
             if after.relation(&view.schema, &view.name).is_none()
                 && !(view.is_unlisted() && after.find_sink(&view.full_name(), &[]).is_some())
+                // A renamed sink keeps its id, and loses nothing.
+                && !(view.is_unlisted() && after.relations.contains_key(&view.id))
                 && !self.engine.is_declared(&view.ksql_name())
             {
                 vanished.push((label_of(view), self.loss_of(view)?));

@@ -26,8 +26,7 @@ impl MaterializedViews {
             loop {
                 let engine = self.context.engine.current();
                 let mut writers = engine.objects().writers_of(&next.topic);
-                let view =
-                    writers.find(|it| it.definitions().any(|it| it.is_same_revision(next)));
+                let view = writers.find(|it| it.definitions().any(|it| it.is_same_revision(next)));
                 let Some(running) = view.and_then(|it| it.definition()) else {
                     return Err(Error::new(
                         NOT_READY,

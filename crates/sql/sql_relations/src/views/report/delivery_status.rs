@@ -23,7 +23,7 @@ impl MaterializedViews {
     }
 
     /// Whether dropping a sink would delete events that its target lacks.
-    pub(crate) async fn has_waiting_events(&self, view: &Definition) -> Result<bool> {
+    pub async fn has_waiting_events(&self, view: &Definition) -> Result<bool> {
         let context = &self.context;
         if group_of(view).is_none() || topic_id(context.cluster(), &view.topic).await?.is_none() {
             return Ok(false);

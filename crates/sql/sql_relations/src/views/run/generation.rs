@@ -277,7 +277,8 @@ impl Generation {
 
         let mut outcome = Ok(());
         let new_limits = output_limits::until_changed(&self.context, &wanted.definition, limits);
-        let trimming = delivery::keep_trimming(&self.context, &self.view, &self.delivery_backlog);
+        let trimming =
+            delivery::keep_trimming(&self.context, &wanted.definition, &self.delivery_backlog);
         let end = async {
             tokio::select! {
                 () = until_outdated(targets.clone(), wanted) => {}
@@ -308,6 +309,11 @@ impl Generation {
     async fn until_runnable(&self, wanted: &WantedView) -> Result<()> {
         if wanted.role == ViewRole::Suspended {
             Box::pin(self.until_expired(wanted)).await;
+            if self.view.plan.emits() {
+                // It leaves no result that a successor could compare its own with.
+                Box::pin(self.forget(true)).await;
+                return pending().await;
+            }
             self.delete_state().await;
             if !self.has_successor() {
                 Box::pin(delete_kept_topics(&self.context, &self.view)).await;

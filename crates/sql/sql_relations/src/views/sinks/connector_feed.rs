@@ -15,7 +15,8 @@ pub(crate) async fn remove_topic(context: &ViewContext, view: &Definition) {
             ..
         }
     );
-    if !has_connector {
+    let engine = context.engine.current();
+    if !has_connector || engine.objects().writers_of(&view.topic).next().is_some() {
         return;
     }
 

@@ -120,11 +120,11 @@ async fn has_outdated_workers(
 }
 
 pub(crate) async fn has_no_members(context: &ViewContext, view: &Definition) -> Result<bool> {
-    match context
-        .admin()
-        .describe_group(&context.application_id(view))
-        .await
-    {
+    is_empty_group(context, &context.application_id(view)).await
+}
+
+pub(crate) async fn is_empty_group(context: &ViewContext, id: &str) -> Result<bool> {
+    match context.admin().describe_group(id).await {
         Ok(group) => Ok(group.members.is_empty()),
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Ok(true),
         Err(error) => Err(system_error(error)),

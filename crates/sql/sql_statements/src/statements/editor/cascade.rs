@@ -1,11 +1,14 @@
-//! What `DROP ... CASCADE` does with the objects that it does not name. A sink with `on_cascade =
-//! 'wait'` stays. All others go, and the catalog remembers them for health.
+//! What `DROP ... CASCADE` does with the objects that it does not name. A sink waits for the
+//! relations that it reads, unless its own schema is gone. All others go, and the catalog remembers
+//! them for health.
 use super::Editor;
 use query::{
     Result,
     definition::{Kind, Name},
 };
-use sql_catalog::catalog::{cascades::Cascade, history::time_text, relation::Relation};
+use sql_catalog::catalog::{
+    cascades::Cascade, connectors::Role, history::time_text, relation::Relation,
+};
 use sql_runtime::context::erasure::Deadline;
 use std::sync::Arc;
 
@@ -20,8 +23,8 @@ impl Editor<'_> {
 
         for view in dependents {
             let name = view.full_name();
-            if view.outlasts_inputs() && self.lets_sinks_wait(&view.schema) {
-                self.objects.let_view_wait(view, cascade.before);
+            if view.is_unlisted() && self.lets_sinks_wait(&view.schema) {
+                self.objects.let_view_wait(view, &cascade);
                 self.warnings
                     .push(format!("the sink {name} waits for its input"));
                 continue;
@@ -46,8 +49,10 @@ impl Editor<'_> {
             if !self.objects.is_orphan(connector) {
                 continue;
             }
-            if connector.wait.is_some() && self.lets_sinks_wait(&connector.schema) {
-                self.objects.let_connector_wait(connector, cascade.before);
+            // Anybody could take the name of a schema, and so overwrite the tables of its sink.
+            let is_of_relation = matches!(connector.role, Role::RelationSink { .. });
+            if is_of_relation && self.lets_sinks_wait(&connector.schema) {
+                self.objects.let_connector_wait(connector, &cascade);
                 self.warnings
                     .push(format!("the sink {name} waits for its input"));
                 continue;

@@ -20,7 +20,6 @@ use sql_catalog::{
         waiting_sinks::InputWait,
     },
     engine::object_changes::missing_schema,
-    views::sink_options::waits_for_input,
 };
 use sql_relations::connectors::{
     clause::{options_clause, source_clause},
@@ -70,9 +69,8 @@ impl Editor<'_> {
     }
 
     pub(super) fn create_sink(&mut self, create: &CreateSink) -> Result<String> {
-        let waits = waits_for_input(create)?;
-
         let schema = self.schema_for(&create.name);
+        self.free_name_of_waiting_sink(create, &schema)?;
         if let Some(sink) = self
             .objects
             .find_sink(&create.name, std::slice::from_ref(&schema))
@@ -153,13 +151,12 @@ impl Editor<'_> {
 
         self.warnings.extend(plain_secrets(&create.options));
         let mut sink = self.new_sink(create, settings, role);
-        sink.wait = waits.then(|| InputWait {
-            written_name: match &create.input {
-                SinkInput::Relation(name) => Some(name.name.clone()),
-                SinkInput::Query { .. } | SinkInput::Schema(_) => None,
-            },
-            awaited: None,
-        });
+        if let SinkInput::Relation(name) = &create.input {
+            sink.wait = Some(InputWait {
+                written_name: Some(name.name.clone()),
+                ..InputWait::default()
+            });
+        }
         self.add_connector(sink)
     }
 
@@ -290,14 +287,6 @@ impl Editor<'_> {
         self.objects.connectors.remove(&connector.id);
         if let Some(view) = connector.own_view() {
             self.objects.relations.remove(&view);
-        }
-        if connector.delivers_events() {
-            self.warnings.push(format!(
-                "a new sink in the place of {} starts anew, and repeats events in its target; \
-                 only CREATE OR REPLACE SINK goes on where one has ended, and keeps the events \
-                 that are not delivered yet",
-                connector.full_name()
-            ));
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use query::{
 use sql_catalog::{
     catalog::{
         connectors::{ManagedConnector, Role},
+        dropped_sinks::DroppedSink,
         relation::Relation,
     },
     options::statements::SINK_QUERY,
@@ -18,7 +19,7 @@ use sql_catalog::{
 use sql_relations::connectors::{
     event_settings::{
         check_columns, event_settings, iceberg_namespace, is_columnar, is_event_setting,
-        precision_warning,
+        precision_warning, share_target,
     },
     options::plain_secrets,
     sink_settings::sink_settings,
@@ -87,8 +88,24 @@ impl Editor<'_> {
         Ok(format!("{verb} the sink {}, which {effect}.", create.name))
     }
 
-    /// A replacement has the topic of the sink that exists.
+    /// A replacement has the topic of the sink that exists, and a successor that of the dropped one.
     pub fn new_query_sink(&self, create: &CreateSink) -> Result<QuerySink> {
+        if let Some(old) = self.replaced_sink_view(create) {
+            return self.query_sink_with(create, old.query.option("topic"));
+        }
+
+        let new = self.query_sink_with(create, None)?;
+        let has_same_target = |it: &DroppedSink| {
+            let earlier = it.connector.as_ref();
+            earlier.is_some_and(|old| share_target(&old.settings, &new.connector.settings))
+        };
+        match self.predecessor(&new.view, has_same_target)? {
+            Some(dropped) => self.query_sink_with(create, dropped.view.read_topic()),
+            None => Ok(new),
+        }
+    }
+
+    fn query_sink_with(&self, create: &CreateSink, topic: Option<&str>) -> Result<QuerySink> {
         let mut for_connector = create.clone();
         let chosen = take_options(&mut for_connector, |name| SINK_QUERY.find(name).is_some())?;
         let mut view = self.new_sink_view(create, chosen)?;
@@ -106,10 +123,7 @@ impl Editor<'_> {
         };
         let mut connector = self.new_sink(create, Settings::new(), role(name.clone()));
         let connector_name = connector.connector_name();
-        let topic = self
-            .replaced_sink_view(create)
-            .and_then(|it| it.query.option("topic").map(str::to_owned))
-            .unwrap_or_else(|| new_topic(&connector_name));
+        let topic = topic.map_or_else(|| new_topic(&connector_name), str::to_owned);
 
         let mut as_events = view.clone();
         as_events

@@ -107,14 +107,14 @@ impl Editor<'_> {
             (Kind::MaterializedView | Kind::Table | Kind::Source, [name]) => {
                 self.scope.visible(name)?
             }
-            (Kind::Sink, [name])
-                if let Some(view) = self.sink_view_named(name).filter(Relation::is_kafka_sink) =>
-            {
-                view
-            }
+            (Kind::Sink, [name]) => match self.sink_view_named(name) {
+                Some(view) if view.is_kafka_sink() || view.emits() => view,
+                // No events wait for a copy of tables.
+                _ => return Ok(()),
+            },
             _ => {
                 return Err(unsupported(
-                    "DELETE TOPIC needs one materialized view, table or source, or a sink into Kafka",
+                    "DELETE TOPIC needs one materialized view, table, source or sink",
                 ));
             }
         };
@@ -143,7 +143,8 @@ impl Editor<'_> {
     pub(super) fn purge(&mut self, view: &Relation) -> Result<String> {
         self.delete_topic_of(view)?;
         Ok(format!(
-            "Deleted the state and the topic of the dropped view {}.",
+            "Deleted the state and the topic of the dropped {} {}.",
+            if view.is_unlisted() { "sink" } else { "view" },
             view.full_name()
         ))
     }
@@ -153,9 +154,12 @@ impl Editor<'_> {
         let Some(topic) = view.read_topic().filter(|_| !view.is_stored_table()) else {
             return Ok(());
         };
-        self.scope
-            .execution
-            .require(vec![Operation::Delete.on_topic(topic)])?;
+        // The topic of a connector's events is a part of its sink.
+        if !view.feeds_connector() {
+            self.scope
+                .execution
+                .require(vec![Operation::Delete.on_topic(topic)])?;
+        }
 
         check_topic(topic).map_err(unsupported)?;
 

@@ -8,6 +8,7 @@ use query::{
 };
 use sql_catalog::{
     catalog::{
+        dropped_sinks::DroppedSink,
         relation::{Generations, Relation, RelationKind},
         sink::SinkView,
     },
@@ -58,13 +59,32 @@ impl Editor<'_> {
                     ..old.unplanned()
                 }
             }
-            None => self.for_team(new),
+            None => {
+                let new = self.successor(new)?;
+                self.for_team(new)
+            }
         };
 
         // The plan is made at COMMIT, but a mistake belongs to this statement.
         self.objects.put(view.clone());
         let (compiled, _) = self.scope.with(&self.objects)?.compile(&view)?;
         Ok((view, compiled.plan))
+    }
+
+    /// Gives a new view the id of the dropped one that it continues, so that COMMIT replaces that.
+    fn successor(&mut self, mut view: Relation) -> Result<Relation> {
+        let topic = view.query.option("topic");
+        let has_same_topic = |it: &DroppedSink| topic.is_some() && it.view.read_topic() == topic;
+
+        if let Some(dropped) = self.predecessor(&view, has_same_topic)? {
+            view.id = dropped.view.id;
+            self.warnings.push(format!(
+                "the sink goes on where the dropped sink {} has ended; to write all events again, \
+                 drop it with DELETE TOPIC and create it again",
+                dropped.view.full_name()
+            ));
+        }
+        Ok(view)
     }
 
     /// Returns an unlisted view that is not in the catalog yet.

@@ -208,7 +208,7 @@ impl ViewCreator<'_> {
         if present.starts != present.ends {
             warnings.push(format!(
                 "the topic {topic} has records already, and this sink starts at the beginning of \
-                 its sources, so it repeats what a dropped one has written"
+                 its sources, so it repeats any that an earlier sink has written"
             ));
         }
 

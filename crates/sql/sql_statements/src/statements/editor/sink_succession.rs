@@ -1,0 +1,146 @@
+//! Lets a new sink take the place of one that is dropped, or that has only outlasted its input.
+use super::Editor;
+use query::{
+    Result,
+    definition::{CreateSink, Existing, Kind, Name},
+};
+use sql_catalog::catalog::{
+    dropped_sinks::DroppedSink, objects::Objects, relation::Relation, waiting_sinks::WAIT_MS,
+};
+
+impl Editor<'_> {
+    /// A script that drops an input with `CASCADE` may expect that its sinks are gone, and create them
+    /// again.
+    pub(super) fn free_name_of_waiting_sink(
+        &mut self,
+        create: &CreateSink,
+        schema: &str,
+    ) -> Result<()> {
+        let name = Name {
+            schema: Some(schema.to_owned()),
+            name: create.name.name.clone(),
+        };
+        let view = self.objects.find_sink_view(&name, &[]);
+        let outlasted_at_ms = match view {
+            Some(view) => view.outlasted_at_ms(),
+            None => {
+                let sink = self.objects.find_sink(&name, &[]);
+                sink.and_then(|it| it.wait.as_ref()?.dropped_at_ms)
+            }
+        };
+
+        let wants_name = match create.existing {
+            Existing::Refuse => true,
+            // A sink with a query can be replaced as it is.
+            Existing::Replace => view.is_none(),
+            Existing::Keep => false,
+        };
+        let now_ms = self.scope.client.now_ms();
+        if wants_name && outlasted_at_ms.is_some_and(|it| now_ms - it < WAIT_MS) {
+            self.remove(Kind::Sink, &[&name], false)?;
+        }
+        Ok(())
+    }
+
+    /// Whether a new sink would go on at the position of an existing one, if that were dropped.
+    pub fn would_succeed(mut self, create: &CreateSink, old: &Relation) -> Result<bool> {
+        self.remove(Kind::Sink, &[&old.full_name()], false)?;
+        self.create_sink(create)?;
+        Ok(self.objects.relations.contains_key(&old.id))
+    }
+
+    /// Returns the dropped sink at whose position a new one goes on. That has its target, and its name
+    /// or its query.
+    pub(super) fn predecessor(
+        &self,
+        view: &Relation,
+        has_same_target: impl Fn(&DroppedSink) -> bool,
+    ) -> Result<Option<DroppedSink>> {
+        let client = self.scope.client;
+        let has_same_name = |it: &DroppedSink| it.view.full_name() == view.full_name();
+        let has_same_query = |it: &DroppedSink| {
+            let words = it.view.latest_query().text.split_whitespace();
+            words.eq(view.query.text.split_whitespace())
+        };
+
+        let mut candidates = self.sinks_that_can_return(view);
+        candidates.retain(|it| has_same_target(it) && (has_same_name(it) || has_same_query(it)));
+        candidates.sort_by_key(|it| (has_same_name(it), it.time_ms));
+        let Some(dropped) = candidates.pop() else {
+            return Ok(None);
+        };
+        let Some(earlier) = dropped.view.definition() else {
+            return Ok(None);
+        };
+
+        // Offsets alone would not tell another kind of query which events are written.
+        let mut objects = self.objects.clone();
+        objects.put(view.clone());
+        let (compiled, _) = self.scope.with(&objects)?.compile(view)?;
+        if !compiled.plan.emits() || compiled.plan.closes_windows() != earlier.plan.closes_windows()
+        {
+            return Ok(None);
+        }
+
+        let can_return = Box::pin(client.relations.views.can_return(earlier));
+        let can_return = client.control.wait(can_return)??;
+        Ok(can_return.then_some(dropped))
+    }
+
+    /// Returns those that earlier transactions or this one have dropped, and that the caller manages.
+    fn sinks_that_can_return(&self, successor: &Relation) -> Vec<DroppedSink> {
+        let client = self.scope.client;
+        let engine = client.engine();
+        let committed = engine.objects();
+        let now_ms = client.now_ms();
+
+        let earlier = committed
+            .dropped_sinks
+            .values()
+            .map(|it| DroppedSink::clone(it));
+        let mut sinks = Vec::from_iter(
+            earlier.filter(|it| now_ms - it.time_ms < client.relations.views.resumption_ms()),
+        );
+        for view in committed.relations.values() {
+            let makes_way = client.access.applies_file && view.full_name() == successor.full_name();
+            if !makes_way && !self.objects.relations.contains_key(&view.id) {
+                sinks.extend(committed.as_dropped_sink(view, now_ms));
+            }
+        }
+
+        sinks.retain(|it| {
+            !self.objects.relations.contains_key(&it.view.id)
+                && !is_displaced(committed, &it.view)
+                && self.roles.manages(&self.objects, &it.view)
+        });
+        sinks
+    }
+
+    /// Returns the caller's dropped sink that had this one name, unless that is in use again.
+    pub(super) fn dropped_sink(&self, names: &[Name]) -> Option<Relation> {
+        let [name] = names else { return None };
+        if self.connector_named(Kind::Sink, name).is_some() || self.sink_view_named(name).is_some()
+        {
+            return None;
+        }
+
+        let name = Name {
+            schema: Some(self.schema_for(name)),
+            name: name.name.clone(),
+        };
+        let sinks = self.objects.dropped_sinks.values();
+        let own = sinks.filter(|it| {
+            it.view.full_name() == name && self.roles.manages(&self.objects, &it.view)
+        });
+        let latest = own.max_by_key(|it| it.time_ms)?;
+        Some(Relation::clone(&latest.view))
+    }
+}
+
+/// A file drops a sink whose input gets other columns. It could not end its epoch over those, and
+/// so starts anew, which the plan lists as a loss.
+fn is_displaced(objects: &Objects, view: &Relation) -> bool {
+    let deployments = objects.deployments.values();
+    let mut displaced = deployments.flat_map(|it| it.displaced.views.values());
+    displaced.any(|it| it.id == view.id)
+}
