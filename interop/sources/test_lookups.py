@@ -86,6 +86,30 @@ def test_a_wider_column_does_not_block_an_unchanged_file(pg: Source, tmp_path: P
     assert pg.platform.run(f"TABLE {pg.name}_rates") == [(1,)]
 
 
+def test_a_column_that_returns_prices_only_later_events(pg: Source) -> None:
+    sql, sink, view = pg.platform, f"{pg.name}_sent", f"{pg.name}_rates"
+    query = prepare_rates(pg)
+    sql.run(f"CREATE SINK {sink} FROM ({query}) INTO KAFKA (topic = '{sink}')")
+    sql.run(f"CREATE MATERIALIZED VIEW {view} AS {query}")
+    pay_again(pg)
+    pg.flush()
+
+    pg.run("ALTER TABLE orders DROP rate")
+    assert "was dropped" in sql.error(f"FLUSH {sink}")
+    pay_again(pg)
+
+    pg.run("ALTER TABLE orders ADD rate numeric(4, 3) DEFAULT 7")
+    until("the sink", lambda: not sql.error(f"FLUSH {sink}"))
+    assert sql.run(f"SELECT rate::numeric FROM topics.{sink} ORDER BY 1") == [(1,), (7,)]
+
+    assert "was dropped" in sql.error(f"FLUSH {view}")
+    assert sql.run(f"TABLE {view}") == [(1,)]
+    assert "looked up" in sql.error(f"CREATE OR REPLACE MATERIALIZED VIEW {view} AS {query}")
+
+    # A stopped view would fail each later FLUSH.
+    sql.run(f"DROP MATERIALIZED VIEW {view}")
+
+
 def test_each_payment_finds_its_order(source: Source) -> None:
     prepare(source)
     define(source)

@@ -243,6 +243,14 @@ impl Objects {
             || self.changed_input(view).is_some()
     }
 
+    /// Whether a generation with lookups must take no further events. A migration changes no row, so
+    /// its workers would go on pairing them with values that the database no longer has.
+    pub fn has_outdated_lookup(&self, view: &Definition) -> bool {
+        self.captured_obstacle(view)
+            .is_some_and(|it| !matches!(it, Obstacle::Stopped(_)))
+            && !view.plan.looked_up_sources().is_empty()
+    }
+
     /// Returns the captured columns that a generation can still read, as planned and as they are now.
     pub(super) fn followed_columns<'a>(
         &'a self,

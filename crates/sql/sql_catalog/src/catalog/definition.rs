@@ -351,7 +351,8 @@ pub struct WantedView {
     pub kind: query::definition::Kind,
     /// Whether it must stop emitting, because its replacement goes on from there, or will soon.
     pub is_draining: bool,
-    /// Whether it must stop reading, because a view below it has changed, or is dropped.
+    /// Whether it must stop reading, because a view or a looked-up table below it has changed, or
+    /// is dropped.
     pub is_paused: bool,
     /// In its stored form.
     pub owner: Option<String>,

@@ -561,12 +561,13 @@ impl Catalog {
             }
         }
         for view in &mut all {
-            let awaits_statement = self.objects.awaits_statement(&view.definition);
+            let must_wait = self.objects.awaits_statement(&view.definition)
+                || self.objects.has_outdated_lookup(&view.definition);
             if view.definition.plan.emits() {
                 // It would otherwise end its epoch only for the handover, and then with the new rows.
-                view.is_draining |= awaits_statement;
+                view.is_draining |= must_wait;
             } else {
-                view.is_paused |= awaits_statement;
+                view.is_paused |= must_wait;
             }
         }
         all

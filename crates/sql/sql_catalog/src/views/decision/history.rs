@@ -2,7 +2,7 @@
 use super::{Decider, Decision, Refusal, Step, Way, Which, go};
 use crate::{
     catalog::{
-        definition::{Definition, Extent, ViewSource},
+        definition::{Definition, Extent, TableInput, ViewSource},
         history::StaleEvents,
     },
     views::{new_view::NewView, state_reuse::continues_stream},
@@ -59,7 +59,11 @@ impl<'a> Decider<'a, '_> {
         let stale = self.ignored_events()?;
         let is_needed = |extent: &&Extent| stale.iter().all(|it| it.topic != extent.topic);
         let needed = Vec::from_iter(facts.extents.iter().filter(is_needed).cloned());
-        let lookups = || lost_lookups(previous, facts.extents).filter(|_| !previous.is_frozen());
+        let lookups = || {
+            lost_lookups(previous, facts.extents)
+                .or_else(|| replaced_lookups(previous, new, facts.extents))
+                .filter(|_| !previous.is_frozen())
+        };
         if let Some(reason) = expired_records(new, &needed).or_else(lookups) {
             return Ok(Some(reason));
         }
@@ -225,6 +229,60 @@ pub fn lost_lookups(view: &Definition, present: &[Extent]) -> Option<String> {
             .iter()
             .any(|now| now.topic == before.topic && now.ends != before.ends)
     };
+    if has_no_events(view, present) {
+        return None;
+    }
+
+    let tables = view.plan.looked_up_sources();
+    let source = *tables.iter().find(|it| has_changed(&view.extents[**it]))?;
+    Some(format!(
+        "the view has looked up rows of {} that have changed since",
+        view.sources[source].topic()
+    ))
+}
+
+/// Finds a looked-up table of a database whose values are replaced, although its topic need not have
+/// grown: it has another topic, or a column was dropped and added again.
+fn replaced_lookups(view: &Definition, new: &NewView, present: &[Extent]) -> Option<String> {
+    if has_no_events(view, present) {
+        return None;
+    }
+
+    for index in view.plan.looked_up_sources() {
+        let ViewSource::Table(before) = &view.sources[index] else {
+            continue;
+        };
+
+        for (source, planned) in new.sources.iter().zip(new.plan.sources()) {
+            if let ViewSource::Table(now) = source
+                && now.captured.is_some()
+                && now.captured == before.captured
+                && is_replaced(before, now, &planned.columns)
+            {
+                return Some(format!(
+                    "the view has looked up values of {} that its database has replaced since",
+                    source.topic()
+                ));
+            }
+        }
+    }
+    None
+}
+
+/// `read` has positions among the present columns.
+fn is_replaced(before: &TableInput, now: &TableInput, read: &[usize]) -> bool {
+    let old = before.versions.current();
+    let present = &now.versions.current().columns;
+    let mut columns = read.iter().filter_map(|it| present.get(*it));
+
+    before.topics != now.topics
+        || columns.any(|column| {
+            old.column(column.id).is_none() && old.columns.iter().any(|it| it.name == column.name)
+        })
+}
+
+/// Whether all sources of a view, apart from the looked-up ones, have had no record yet.
+fn has_no_events(view: &Definition, present: &[Extent]) -> bool {
     let has_no_records = |before: &Extent| {
         present.iter().any(|now| {
             now.topic_id == before.topic_id
@@ -236,13 +294,5 @@ pub fn lost_lookups(view: &Definition, present: &[Extent]) -> Option<String> {
     let mut others = (0..view.extents.len())
         .filter(|it| !tables.contains(it))
         .peekable();
-    if others.peek().is_some() && others.all(|it| has_no_records(&view.extents[it])) {
-        return None;
-    }
-
-    let source = *tables.iter().find(|it| has_changed(&view.extents[**it]))?;
-    Some(format!(
-        "the view has looked up rows of {} that have changed since",
-        view.sources[source].topic()
-    ))
+    others.peek().is_some() && others.all(|it| has_no_records(&view.extents[it]))
 }

@@ -63,11 +63,13 @@ async fn has_unread_commands(context: &ViewContext) -> Result<bool> {
 
 fn is_still_wanted(context: &ViewContext, wanted: &WantedView) -> bool {
     let engine = context.engine.current();
-    let awaits_statement = engine.objects().awaits_statement(&wanted.definition);
+    let must_wait = engine.objects().awaits_statement(&wanted.definition)
+        || (wanted.definition.plan.emits()
+            && engine.objects().has_outdated_lookup(&wanted.definition));
     let mut writers = engine.objects().writers_of(&wanted.definition.topic);
     writers.any(|view| {
         view.definition()
             .is_some_and(|it| it.is_same_revision(&wanted.definition))
-            && (view.replacement().is_some() || awaits_statement) == wanted.is_draining
+            && (view.replacement().is_some() || must_wait) == wanted.is_draining
     })
 }
