@@ -15,7 +15,7 @@ use std::sync::Arc;
 impl ViewPlan {
     /// Returns a plan that reads the state of an earlier one, if both emit events and it fits. The
     /// caller compares the topics of their sources.
-    pub fn with_state_of(&self, earlier: &Self) -> Option<Self> {
+    pub fn keeping_state_of(&self, earlier: &Self) -> Option<Self> {
         let mut sources = self.sources().iter().zip(earlier.sources());
         let has_same_frame = self.emits()
             && earlier.emits()

@@ -7,4 +7,5 @@ pub mod indirect_sources;
 pub(super) mod joined_writers;
 pub(super) mod replacement;
 pub mod retention;
+mod returning_sinks;
 pub(super) mod spare_columns;

@@ -5,6 +5,5 @@ pub(super) mod delivery;
 pub mod open_rejections;
 pub(super) mod passed_schemas;
 pub(super) mod rejection_ledger;
-mod returning;
 pub(super) mod sink_job;
 pub(super) mod sink_retention;

@@ -116,7 +116,7 @@ impl<'a> Decider<'a, '_> {
         }
 
         let meaning = new.meaning();
-        let plan = meaning.plan.with_state_of(&previous.plan)?;
+        let plan = meaning.plan.keeping_state_of(&previous.plan)?;
         let mut sources = Vec::new();
         for (index, (before, now)) in previous.sources.iter().zip(&new.sources).enumerate() {
             if !continues_stream(before, now) && !continues_source(previous, &meaning, index) {

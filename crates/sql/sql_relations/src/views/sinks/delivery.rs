@@ -51,7 +51,7 @@ pub(crate) async fn keep_trimming(
     }
 }
 
-pub(super) async fn trim(context: &ViewContext, before: &Offsets) -> Result<()> {
+pub(crate) async fn trim(context: &ViewContext, before: &Offsets) -> Result<()> {
     for (_, deleted) in context.admin().delete_records(before).await {
         deleted.map_err(system_error)?;
     }

@@ -1,8 +1,8 @@
 //! Prepares a dropped sink of events for the new one that goes on at its position.
-use super::delivery::{group_of, trim};
 use crate::views::{
     progress::Progress,
     run::{losses, service::MaterializedViews},
+    sinks::delivery::{group_of, trim},
     succession::fencing::is_empty_group,
 };
 use query::Result;
