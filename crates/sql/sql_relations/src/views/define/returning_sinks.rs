@@ -14,6 +14,11 @@ impl MaterializedViews {
     /// Whether it has a position that fits its sources, and nobody has emptied its topic.
     pub async fn can_return(&self, view: &Definition) -> Result<bool> {
         let context = &self.context;
+        // A server of the previous release deletes the offsets of a dropped sink at any moment.
+        if !Box::pin(context.commands.look_for_confirmation()).await {
+            return Ok(false);
+        }
+
         let has_handover = view.output().is_some_and(|it| !it.handover.is_empty());
         if !has_handover && Progress::of(context, view).await?.offsets.is_empty() {
             return Ok(false);

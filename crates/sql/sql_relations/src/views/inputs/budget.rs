@@ -348,9 +348,12 @@ fn remedy(objects: &Objects, sizes: &[(WantedView, ViewSize)], budget: i64) -> R
     };
 
     // No statement names a trunk, which goes with its last member.
+    // A dropped sink of events frees its state earlier only together with its target.
+    let is_dropped_sink =
+        |view: &WantedView| view.role == ViewRole::Suspended && view.definition.plan.emits();
     let views = sizes
         .iter()
-        .filter(|(it, _)| !it.definition.plan.is_trunk());
+        .filter(|(it, _)| !it.definition.plan.is_trunk() && !is_dropped_sink(it));
     let remedies = views.map(|(view, size)| {
         let name = view.name.clone();
         if view.role == ViewRole::Suspended {
