@@ -283,14 +283,15 @@ def test_a_key_that_contradicts_its_value_is_bad_and_never_advises_compaction(de
         with pytest.raises(psycopg.DataError, match='another "id" than its key'):
             dev.query("TABLE orders")
 
+    dev.query("CREATE MATERIALIZED VIEW kept AS SELECT count(*) FROM orders")
+    with pytest.raises(psycopg.DataError, match="do not fit their source"):
+        dev.query("TABLE kept")
+
+    dev.query("ALTER SOURCE orders SKIP BAD RECORDS")
     with closing(Subscriber(dev, "orders")) as subscriber:
         subscriber.reach([(8,)])
         assert 'another "id"' in str(subscriber.warnings)
         assert "compact" not in str(subscriber.warnings)
-
-    dev.query("CREATE MATERIALIZED VIEW kept AS SELECT count(*) FROM orders")
-    with pytest.raises(psycopg.DataError, match="do not fit their source"):
-        dev.query("TABLE kept")
 
 
 def test_the_parts_of_a_record_are_those_of_the_schema_topics(dev):
@@ -416,6 +417,36 @@ def test_a_bad_row_of_a_key_is_no_tombstone_and_heals_when_it_is_corrected(dev):
     assert dev.query("TABLE heights") == [(1, 171)]
     dev.query("FLUSH tall")
     assert dev.query("SELECT cm FROM topics.tall ORDER BY rowoffset") == [(170,), (171,)]
+
+
+def test_a_bad_value_of_a_key_fails_only_the_queries_that_read_it(dev):
+    send(dev, "staff", {"age": 30, "pay": 10}, key="1")
+    dev.query("CREATE SOURCE staff (id int PRIMARY KEY, age int, pay int) FROM KAFKA")
+    dev.query("CREATE INDEX ON staff (age)")
+    with closing(Subscriber(dev, "staff")) as subscriber:
+        send(dev, "staff", {"age": 30.5, "pay": 90}, key="2")
+        with pytest.raises(psycopg.DataError, match='column "age"'):
+            subscriber.next_state()
+
+    payroll = "SELECT sum(pay) FROM staff"
+    assert dev.query(payroll) == [(100,)]
+    assert dev.query("SELECT pay FROM staff WHERE id = 2") == [(90,)]
+    assert dev.query("SELECT age FROM staff WHERE id = 1") == [(30,)]
+    for query in [
+        "max(age) FROM staff",
+        "age FROM staff WHERE id = 2",
+        "id FROM staff WHERE age = 30",
+    ]:
+        with pytest.raises(psycopg.DataError, match='column "age"'):
+            dev.query(f"SELECT {query}")
+
+    # The value never becomes NULL.
+    dev.query("ALTER SOURCE staff SKIP BAD RECORDS")
+    assert dev.query(payroll) == [(100,)]
+    assert dev.query("TABLE staff") == [(1, 30, 10)]
+    assert dev.query("SELECT id FROM staff WHERE age IS NULL") == []
+    with closing(Subscriber(dev, "staff")) as subscriber:
+        assert subscriber.state == [(1, 30, 10)]
 
 
 def test_a_generated_time_closes_windows(dev):

@@ -112,8 +112,11 @@ def test_the_last_record_of_a_key_counts(dev: Dev, dice: random.Random) -> None:
     latest = {}
     with follow(dev, "stock") as subscriber:
         for turn in range(5):
+            # A bad row ends the subscription, which is resumed in these turns.
+            misfit = "bad" if turn % 2 else None
             changes = [
-                (f"item {dice.randrange(12)}", dice.choice([n, -n, None, "bad"])) for n in range(20)
+                (f"item {dice.randrange(12)}", dice.choice([n, -n, None, misfit]))
+                for n in range(20)
             ]
             latest.update(changes)
             lines = [f"{key}|{'' if n is None else json.dumps({'N': n})}" for key, n in changes]

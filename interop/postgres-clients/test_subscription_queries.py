@@ -114,7 +114,7 @@ def test_each_commit_is_a_result_of_the_query(dev, subscribe, relation):
     ("name", "key", "expected"), [("keyed", "PRIMARY KEY", [(2,)]), ("events", "", [(1,), (2,)])]
 )
 def test_a_query_follows_a_source(dev, subscribe, name, key, expected):
-    dev.query(f"CREATE SOURCE {name} (id int {key}, who text) FROM WEBHOOK")
+    dev.query(f"CREATE SOURCE {name} (id int {key}, who text) FROM WEBHOOK (on_error = 'skip')")
     webhook = f"{dev.addresses['sql']}/sources/{name}"
     fetch(webhook, [{"id": 1, "who": "ada"}, {"id": 2, "who": "bob"}])
     subscribers = [subscribe(f"(SELECT id FROM {name} WHERE who = 'ada')") for _ in range(2)]

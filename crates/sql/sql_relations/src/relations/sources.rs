@@ -5,6 +5,7 @@
 pub mod bad_rows;
 pub mod copy;
 mod hidden_rows;
+pub mod partial_rows;
 pub mod secrets;
 pub mod service;
 pub mod webhook;

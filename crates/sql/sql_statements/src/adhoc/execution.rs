@@ -1,5 +1,6 @@
 //! One execution of an ad-hoc query: the tables that its caller may see, and its limits.
 
+pub(crate) mod bad_records;
 mod collations;
 mod copies;
 mod one_moment;
@@ -634,7 +635,7 @@ impl Database for Execution {
                     self.prepare_events(relation)?;
                     self.scan_records(relation, &source.rows, &request.columns)
                 }
-                None => Ok(self.rows_of(relation)?.scan_for(request)),
+                None => self.scan_rows(relation, request),
             };
         }
 

@@ -43,7 +43,9 @@ impl ChangeReader<'_> {
 
         for found in rows.rows() {
             let (copy_key, stored) = found?;
-            let row = keys.decode(rows, &stored, self.follower.width)?;
+            let Some(row) = keys.decode(rows, &stored, self.follower.width)? else {
+                continue;
+            };
             (self.emit)(Change {
                 key: keys.of_row(&copy_key, &stored, &row)?,
                 old: OldRow::Absent,

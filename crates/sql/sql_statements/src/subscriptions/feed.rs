@@ -8,6 +8,7 @@ use super::{
     shared_reader::RelationReaders,
     subscriber::Subscriber,
 };
+use crate::adhoc::execution::bad_records::bad_record_error;
 use query::{Result, Value};
 use row_formats::decoding::decoder::BadRecords;
 use std::{
@@ -110,6 +111,7 @@ impl<'a> Feed<'a> {
             return self.catch_up(Some(&from.moment), old_rows, to);
         };
 
+        self.require_whole(to)?;
         let moment = self.output.begin(Some(&from.moment), to);
         for change in changes.net() {
             self.output.send_change(&moment, change)?;
@@ -128,6 +130,8 @@ impl<'a> Feed<'a> {
         old_rows: Option<&Rows>,
         snapshot: &Snapshot,
     ) -> Result<Coverage> {
+        self.require_whole(snapshot)?;
+
         let follower = &self.subscriber.follower;
         let moment = self.output.begin(position, snapshot);
         let mut reader = ChangeReader {
@@ -147,6 +151,19 @@ impl<'a> Feed<'a> {
             self.output.commit_if_due(moment)?;
         }
         Ok(coverage)
+    }
+
+    /// The client would otherwise take a bad row for a deleted one.
+    fn require_whole(&self, snapshot: &Snapshot) -> Result<()> {
+        let Some(row) = &snapshot.failing_row else {
+            return Ok(());
+        };
+        let source = &self.subscriber.follower.view;
+        Err(bad_record_error(
+            source,
+            &row.reason,
+            self.subscriber.is_grantee(),
+        ))
     }
 
     fn warn(&mut self, snapshot: &Snapshot) {

@@ -15,7 +15,7 @@ use sql_catalog::catalog::{
 };
 use sql_relations::{
     connectors::upstream::HIDDEN_WARNING,
-    relations::sources::{copy::row_definition, service::SourceSnapshot},
+    relations::sources::{bad_rows::BadRow, copy::row_definition, service::SourceSnapshot},
     views::define::creation::COMPACTION_LAG_MS,
 };
 use sql_runtime::context::{environment::Environment, erasure::Deadline};
@@ -37,6 +37,8 @@ pub(super) struct Snapshot {
     /// The first offset of each partition, if retention can move that.
     pub starts: Vec<i64>,
     pub rows: Rows,
+    /// A row of a source with a key that is bad, and that nobody has skipped.
+    pub failing_row: Option<BadRow>,
     /// What a query would be told.
     pub warnings: Vec<String>,
     /// The same without quotes from records.
@@ -168,6 +170,7 @@ impl Snapshot {
             },
             topic: topics.rows.name.clone(),
             starts: Vec::new(),
+            failing_row: None,
             warnings: rows.warnings(),
             grantee_warnings: rows.warnings(),
             rows: Rows::Keyed(rows.rows(Arc::clone(&codec)), Keys::Table(codec, positions)),
@@ -189,6 +192,7 @@ impl Snapshot {
             topic: views.result_log(view),
             starts: Vec::new(),
             rows: Rows::Keyed(found.rows, Keys::View),
+            failing_row: None,
             grantee_warnings: found.warnings.clone(),
             warnings: found.warnings,
         })
@@ -204,8 +208,14 @@ impl Snapshot {
             extent,
             keyed_rows,
             bad_records,
-            ..
+            bad_rows,
         } = follower.wait(follower.sources.snapshot(view.id, decoder, &indexes))?;
+
+        let is_skipped = |row: &BadRow| {
+            let source = view.source();
+            source.is_some_and(|it| it.skips(&extent.topic_id, row.partition, row.offset))
+        };
+        let failing_row = bad_rows.iter().find(|it| !is_skipped(it)).cloned();
 
         let mut moment = moment(&format!("{} {}", extent.topic_id, view.id), extent.ends);
         moment.definition = Some(short_hash(&row_definition(decoder.source())));
@@ -217,6 +227,7 @@ impl Snapshot {
                 Some(rows) => Rows::Keyed(rows, Keys::Source(Arc::clone(decoder))),
                 None => Rows::Appended(Arc::clone(decoder)),
             },
+            failing_row,
             warnings: source_warnings(decoder, &bad_records, false),
             grantee_warnings: source_warnings(decoder, &bad_records, true),
         })
@@ -224,25 +235,30 @@ impl Snapshot {
 }
 
 impl Keys {
-    /// Returns the first `width` columns of a stored row, as the subscription knows them.
+    /// Returns the first `width` columns of a stored row, as the subscription knows them, or `None`
+    /// for a partial row of a source.
     pub(super) fn decode(
         &self,
         rows: &RowSnapshot,
         stored: &[u8],
         width: usize,
-    ) -> table::Result<Vec<Value>> {
+    ) -> table::Result<Option<Vec<Value>>> {
+        if let Self::Source(decoder) = self {
+            let declared = decoder.source().description.columns.len();
+            let mut row = rows.decode(stored, declared + 1)?;
+            let is_whole = row[declared].is_null();
+            row.truncate(width);
+            return Ok(is_whole.then_some(row));
+        }
         let Self::Table(_, Some(positions)) = self else {
-            return rows.decode(stored, width);
+            return rows.decode(stored, width).map(Some);
         };
 
         let present_width = positions.iter().flatten().max().map_or(0, |last| last + 1);
         let mut row = rows.decode(stored, present_width)?;
         let value = |position: &Option<usize>| position.map(|it| std::mem::take(&mut row[it]));
-        Ok(positions
-            .iter()
-            .map(value)
-            .map(Option::unwrap_or_default)
-            .collect())
+        let values = positions.iter().map(value).map(Option::unwrap_or_default);
+        Ok(Some(values.collect()))
     }
 
     /// Returns the key that a subscriber gets for a row of the copy.
@@ -287,7 +303,7 @@ impl Rows {
                 let row_in =
                     |rows: &RowSnapshot, keys: &Keys| -> table::Result<Option<Vec<Value>>> {
                         let stored = rows.get(&copy_key)?;
-                        stored.map(|it| keys.decode(rows, &it, width)).transpose()
+                        stored.map_or(Ok(None), |it| keys.decode(rows, &it, width))
                     };
 
                 let old = match earlier {

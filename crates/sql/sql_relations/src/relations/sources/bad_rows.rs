@@ -1,18 +1,39 @@
 //! Pure: the bad records of a source with a key that no later record has corrected.
+use query::KeyRange;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-/// Each checkpoint has these keys. Of further records it has only the last one of each partition,
-/// so no correction ends them.
+/// Each checkpoint has these keys. Of further records it has only the last one of each partition
+/// and column, so no correction ends them.
 const MAX_KEYS: usize = 1000;
 
-/// A record whose row the copy of a source lacks.
+/// A record whose row the copy of a source lacks, or has only in part.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct BadRow {
     pub partition: i32,
     pub offset: i64,
     /// Where it is, and what is wrong with it.
     pub reason: String,
+    /// The columns whose values do not fit. `None` if the record is bad for every reader.
+    pub(super) columns: Option<Vec<usize>>,
+    /// Its key in the order of the copy. `None` if it stands for any key.
+    pub(super) key: Option<Vec<u8>>,
+}
+
+impl BadRow {
+    /// Whether it is bad for a reader of these columns.
+    pub fn affects(&self, read: &[usize]) -> bool {
+        let columns = self.columns.as_ref();
+        columns.is_none_or(|bad| bad.iter().any(|it| read.contains(it)))
+    }
+
+    /// Whether its row may belong to a range of the primary key.
+    pub fn may_be_in(&self, range: &KeyRange) -> bool {
+        self.key.as_ref().is_none_or(|key| match range {
+            KeyRange::Single(wanted) => key == wanted,
+            KeyRange::Between(wanted) => wanted.contains(key),
+        })
+    }
 }
 
 /// By the text of their keys.
@@ -31,23 +52,37 @@ impl BadRows {
             self.0.remove(key);
         }
 
-        if let Some(row) = bad {
-            // The text of a key is JSON, so it differs from the id of each partition.
-            let key = key.filter(|_| self.0.len() < MAX_KEYS);
-            let id = key.unwrap_or_else(|| format!("partition {}", row.partition));
-            self.0.insert(id, row);
+        let Some(row) = bad else {
+            return;
+        };
+        match key.filter(|_| self.0.len() < MAX_KEYS) {
+            Some(key) => {
+                self.0.insert(key, row);
+            }
+            None => self.note_for_any_key(&row),
         }
     }
 
-    /// Returns the last one of each partition. Whoever has skipped those has skipped all.
-    pub(super) fn last_of_partitions(&self) -> Vec<BadRow> {
-        let mut last = BTreeMap::<i32, &BadRow>::new();
-        for row in self.0.values() {
-            let known = last.entry(row.partition).or_insert(row);
-            if row.offset > known.offset {
-                *known = row;
-            }
+    /// Replaces the earlier ones of its partition, because whoever has skipped it has skipped them.
+    fn note_for_any_key(&mut self, row: &BadRow) {
+        let columns = match &row.columns {
+            Some(columns) => columns.iter().copied().map(Some).collect(),
+            None => vec![None],
+        };
+
+        for column in columns {
+            // The text of a key is JSON, so it differs from each such id.
+            let id = format!("partition {}, column {column:?}", row.partition);
+            let general = BadRow {
+                columns: column.map(|it| vec![it]),
+                key: None,
+                ..row.clone()
+            };
+            self.0.insert(id, general);
         }
-        last.into_values().cloned().collect()
+    }
+
+    pub(super) fn to_list(&self) -> Arc<[BadRow]> {
+        self.0.values().cloned().collect()
     }
 }

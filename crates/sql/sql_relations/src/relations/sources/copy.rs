@@ -5,14 +5,12 @@
 use super::{
     bad_rows::{BadRow, BadRows},
     hidden_rows::{HiddenRows, KeyVersion},
+    partial_rows::CopyDecoder,
 };
 use bytes::{Buf, BufMut, Bytes};
 use client::{Cluster, TopicPartition};
 use query::{Result, Value, algebra::encode_row};
-use row_formats::{
-    decoding::decoder::{BadRecords, SourceDecoder},
-    findings::Findings,
-};
+use row_formats::{decoding::decoder::BadRecords, findings::Findings};
 use serde::{Deserialize, Serialize};
 use sql_catalog::catalog::{
     definition::Extent, errors::system_error, relation::RelationId, source::TopicSource,
@@ -21,6 +19,9 @@ use sql_runtime::cluster::{range::RangeReader, topic_settings::visible_settings}
 use std::sync::Arc;
 use streams::InputRecord;
 use table::copy::{LocalCopy, Namespace, Origin, RecordMark, RowFormat, Upserts, sort_key};
+
+/// A copy of another layout is filled anew. The first one had no partial rows.
+const LAYOUT: u32 = 2;
 
 const HEADER_BYTES: usize = size_of::<i32>() + size_of::<i64>();
 /// Precedes the key of a deleted row, whose timestamp another partition may have to beat.
@@ -69,7 +70,7 @@ impl SourceCopy {
         now_ms: i64,
     ) -> Result<Self> {
         // The namespace has the rest of the definition. Another release may decode differently.
-        let release = env!("CARGO_PKG_VERSION").to_owned();
+        let release = format!("{} {LAYOUT}", env!("CARGO_PKG_VERSION"));
         let origin = Origin::look_up(cluster, topic, release).await?;
         let start = Checkpoint {
             complete_ms: now_ms,
@@ -126,14 +127,14 @@ impl SourceCopy {
     pub(super) async fn read(
         &mut self,
         cluster: &Cluster,
-        decoder: &SourceDecoder,
+        decoder: &mut CopyDecoder<'_>,
         ends: &[i64],
         now_ms: i64,
     ) -> Result<()> {
         let is_continued = self.positions != self.rows.origin().starts;
         if self.positions != ends {
-            let opened =
-                RangeReader::open(cluster, &decoder.source().topic, &self.positions, ends).await;
+            let topic = &decoder.whole.source().topic;
+            let opened = RangeReader::open(cluster, topic, &self.positions, ends).await;
             let mut reader = opened.map_err(system_error)?;
             while let Some((partition, records)) = reader.next().await.map_err(system_error)? {
                 let gapless_end = self.positions[partition as usize] + records.len() as i64;
@@ -180,7 +181,7 @@ impl SourceCopy {
     /// An error changes nothing.
     fn apply(
         &mut self,
-        decoder: &SourceDecoder,
+        decoder: &mut CopyDecoder<'_>,
         partition: i32,
         records: &[InputRecord],
     ) -> Result<()> {
@@ -191,13 +192,15 @@ impl SourceCopy {
         let mut upserts = Upserts::new();
 
         for record in records {
-            let change = decoder.decode(partition, record)?;
-            let bad = change.row.as_ref().err().map(|error| BadRow {
+            let change = decoder.whole.decode(partition, record)?;
+            let mut bad = change.row.as_ref().err().map(|error| BadRow {
                 partition,
                 offset: record.offset,
                 reason: error.to_string(),
+                columns: None,
+                key: None,
             });
-            let row = change
+            let mut row = change
                 .row
                 .inspect_err(|error| checkpoint.bad_records.add(error))
                 .unwrap_or_default();
@@ -207,6 +210,15 @@ impl SourceCopy {
             };
 
             let key = sort_key(&change.key_values);
+            if let Some(bad) = &mut bad {
+                // The ranges of a query lack the first byte, which all rows have in common.
+                bad.key = Some(key[1..].to_vec());
+                if let Some(partial) = decoder.partial_row(partition, record)? {
+                    bad.columns = Some(partial.bad_columns);
+                    row = Some(partial.values);
+                }
+            }
+
             let value = entry(partition, record.timestamp, row.as_deref());
             if self.positions.len() > 1 {
                 let elsewhere = if upserts.contains_key(&key) {
@@ -233,7 +245,7 @@ impl SourceCopy {
             upserts.insert(key, row.and(Some(value)));
         }
 
-        checkpoint.findings.merge(&decoder.findings().get());
+        checkpoint.findings.merge(&decoder.whole.findings().get());
         let mark = RecordMark::new(
             partition,
             last.offset,

@@ -2,6 +2,7 @@
 use super::{
     bad_rows::BadRow,
     copy::{SourceCopy, namespace, row_definition},
+    partial_rows::CopyDecoder,
     webhook::refusals::Refusals,
 };
 use client::{
@@ -68,8 +69,8 @@ pub struct SourceSnapshot {
     pub keyed_rows: Option<RowSnapshot>,
     /// Those that the keyed rows lack.
     pub bad_records: BadRecords,
-    /// Of each partition, the last of them that no later record has corrected.
-    pub last_bad_rows: Vec<BadRow>,
+    /// Those of them that no later record has corrected.
+    pub bad_rows: Arc<[BadRow]>,
 }
 
 impl Sources {
@@ -117,7 +118,7 @@ impl Sources {
                 extent,
                 keyed_rows: None,
                 bad_records: BadRecords::default(),
-                last_bad_rows: Vec::new(),
+                bad_rows: Arc::default(),
             });
         }
 
@@ -148,12 +149,14 @@ impl Sources {
             *copy = open().await?;
         }
 
-        Box::pin(copy.read(cluster, decoder, &present.ends, now_ms)).await?;
+        let new_decoder = || self.decoder(source);
+        let mut records = CopyDecoder::new(decoder, &new_decoder);
+        Box::pin(copy.read(cluster, &mut records, &present.ends, now_ms)).await?;
 
         if Box::pin(copy.has_missed_records(cluster)).await? {
             namespace.replace().map_err(system_error)?;
             *copy = open().await?;
-            Box::pin(copy.read(cluster, decoder, &present.ends, now_ms)).await?;
+            Box::pin(copy.read(cluster, &mut records, &present.ends, now_ms)).await?;
         }
 
         decoder.findings().merge(&copy.rows.checkpoint().findings);
@@ -165,7 +168,7 @@ impl Sources {
             extent: present,
             keyed_rows: Some(copy.rows.snapshot()?),
             bad_records: copy.rows.checkpoint().bad_records.clone(),
-            last_bad_rows: copy.rows.checkpoint().bad_rows.last_of_partitions(),
+            bad_rows: copy.rows.checkpoint().bad_rows.to_list(),
         })
     }
 

@@ -1,9 +1,9 @@
 //! The relations of `CREATE SOURCE`, as one statement reads them.
-use super::Execution;
+use super::{Execution, bad_records::bad_record_error};
 use crate::adhoc::batch::record_bytes;
 use parking_lot::Mutex;
 use postgres_wire::Database;
-use query::{Error, Result, Scan, SqlState, Value, algebra::Source};
+use query::{Result, Scan, Value, algebra::Source};
 use row_formats::{
     decoding::{decoder::SourceDecoder, sample_check},
     findings::Findings,
@@ -23,11 +23,10 @@ use sql_runtime::{
         range::{BUFFER_BYTES, RangeReader},
         sample::{Sample, sample},
     },
-    runtime::{omissions::FAILS_ON_BAD_RECORD, row_memory::Reservation},
+    runtime::row_memory::Reservation,
 };
 use std::{
     collections::BTreeMap,
-    fmt::Display,
     sync::{Arc, atomic::Ordering::Relaxed},
     vec,
 };
@@ -78,42 +77,6 @@ impl Execution {
             records: Vec::new().into_iter(),
             _buffer: buffer,
         }))
-    }
-
-    /// Fails unless a person has accepted results without the bad record at a partition and an offset.
-    pub(super) fn require_skipped(
-        &self,
-        relation: &Relation,
-        topic_id: &str,
-        (partition, offset): (i32, i64),
-        reason: &dyn Display,
-    ) -> Result<()> {
-        // The topic of a view with `retention` has no source at which a person could skip a record.
-        let Some(source) = relation.source().filter(|_| relation.is_source()) else {
-            return Ok(());
-        };
-        let session_skips = self.session.properties.contains_key(FAILS_ON_BAD_RECORD)
-            && !self.engine.is_enabled(&self.session, FAILS_ON_BAD_RECORD);
-        if session_skips || source.skips(topic_id, partition, offset) {
-            return Ok(());
-        }
-
-        // A granted view may hide that record, and the name of its source.
-        if self.control.hides_records.load(Relaxed) {
-            let error = Error::new(SqlState::DATA_EXCEPTION, "a record does not fit its source");
-            return Err(error.with_hint(
-                "This session has read a granted relation. Its owner sees the reason, and can run \
-                 ALTER SOURCE ... SKIP BAD RECORDS.",
-            ));
-        }
-
-        let name = relation.full_name();
-        let message = format!("a record does not fit the source {name}: {reason}");
-        let hint = format!(
-            "Correct the row, or replace the source with one whose columns hold it. To go on \
-             without such records in all its readers, run ALTER SOURCE {name} SKIP BAD RECORDS."
-        );
-        Err(Error::new(SqlState::DATA_EXCEPTION, message).with_hint(hint))
     }
 
     /// Whether a relation is a source, or a view that reads one.
@@ -269,12 +232,6 @@ impl Execution {
         )??;
 
         self.warn_of_source(source, &decoder.findings().get())?;
-        let bad_records = &snapshot.bad_records;
-        if bad_records.count > 0 {
-            self.control
-                .count_skipped(bad_records.count, &|| bad_records.first.clone());
-        }
-
         self.source_snapshots.lock().insert(id, snapshot.clone());
         Ok(snapshot)
     }
@@ -321,14 +278,12 @@ impl Scan for AppendScan {
                     Ok(None) => {}
                     Err(error) => {
                         // No total of a stream lacks a row because of a tombstone.
-                        if record.value.is_some() {
-                            let place = (self.partition, record.offset);
-                            execution.require_skipped(
-                                &self.relation,
-                                &self.topic_id,
-                                place,
-                                &error,
-                            )?;
+                        let place = (self.partition, record.offset);
+                        if record.value.is_some()
+                            && !execution.skips_record(&self.relation, &self.topic_id, place)
+                        {
+                            let hides_records = execution.control.hides_records.load(Relaxed);
+                            return Err(bad_record_error(&self.relation, &error, hides_records));
                         }
 
                         execution
