@@ -18,6 +18,19 @@ impl TopicSource {
         self.columns().iter().position(|it| it.name == *name)
     }
 
+    /// Whether a view can keep its state from one source to the other, as far as their watermarks go.
+    ///
+    /// Release 0.5.0 has stored a written `idle_timeout = '3 seconds'` like the default. So the same
+    /// statement now gives other rules, which must not cost a view its history.
+    pub fn has_watermark_of(&self, other: &Self) -> bool {
+        let as_stored_earlier = |source: &Self| {
+            let mut watermark = source.watermark.clone()?;
+            watermark.rules.has_written_short_timeout = false;
+            Some(watermark)
+        };
+        as_stored_earlier(self) == as_stored_earlier(other)
+    }
+
     pub fn time_type(&self) -> Type {
         self.event_time()
             .map_or(Type::TimestampTz, |index| self.columns()[index].kind)

@@ -167,7 +167,7 @@ impl SourceColumns<'_> {
                     && ids(before, earlier.read) == ids(now, self.read)
             }
             (ViewSource::Topic(before), ViewSource::Topic(now)) => {
-                before.watermark == now.watermark
+                now.has_watermark_of(before)
                     && read_alike(before, now)
                     && now.resolves_like(before)
             }
