@@ -92,6 +92,7 @@ impl Editor<'_> {
 
         source.skipped = skipped;
         source.rows.times = time_rules(&source.rows, listed, replaced);
+        self.defer_offset_conversion(&mut source.rows, replaced)?;
         self.fix_start(&mut source.rows, replaced)?;
         source.rows.reader_schema = self.choose_reader_schema(create, &source.rows, replaced)?;
         self.warn_of_unread_key(create, &source.rows)?;
@@ -105,6 +106,32 @@ impl Editor<'_> {
         );
         self.objects.put(self.for_team(view));
         Ok(expanded.map(|it| it.summary).unwrap_or_default())
+    }
+
+    /// Lets a source drop offsets if a rollback is still possible. The earlier release would drop
+    /// them, so the times of its views would jump, and those that move back would be late.
+    fn defer_offset_conversion(
+        &mut self,
+        source: &mut TopicSource,
+        replaced: Option<&TopicSource>,
+    ) -> Result<()> {
+        if !source.times.converts_offsets || replaced.is_some_and(|it| it.times.converts_offsets) {
+            return Ok(());
+        }
+
+        let client = self.scope.client;
+        let commands = &client.service.commands;
+        let check = commands.check_new_format("a source that converts offsets");
+        if client.control.wait(Box::pin(check))?.is_err() {
+            source.times.converts_offsets = false;
+            self.warnings.push(
+                "the timestamp columns of this source drop the offset of a time, because the \
+                 upgrade is not confirmed yet; if its records have offsets, declare those columns \
+                 as timestamptz"
+                    .to_owned(),
+            );
+        }
+        Ok(())
     }
 
     /// Lets all readers of a source go on without the bad records that its topic has so far.
