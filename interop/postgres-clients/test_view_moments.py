@@ -119,6 +119,11 @@ class TestOneServer:
         for number in range(1, 6):
             server.query(f"INSERT INTO pooled VALUES ({number})")
             assert server.query("TABLE pooled_count") == [(number,)]
+
+        server.query("INSERT INTO pooled VALUES (6)")
+        with server.connect() as connection:
+            connection.execute("BEGIN; DECLARE c CURSOR FOR SUBSCRIBE pooled_count")
+            assert connection.execute("FETCH 1 c").fetchone()[-1] == 6
         server.query("DROP TABLE pooled CASCADE")
 
     @pytest.mark.parametrize("partitions", [1, 2])

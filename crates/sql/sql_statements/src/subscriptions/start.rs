@@ -172,6 +172,7 @@ fn begin(subscriber: &Subscriber, request: &Request) -> Result<Beginning> {
         let read = (0..follower.width).filter(|it| filter.selection.reads(*it));
         follower.needed_columns.get_or_init(|| read.collect());
     }
+    await_own_commits(subscriber, request)?;
     let snapshot = Snapshot::take(follower)?;
     if let Some(decoder) = &follower.decoder {
         let findings = decoder.findings().get();
@@ -194,6 +195,21 @@ fn begin(subscriber: &Subscriber, request: &Request) -> Result<Beginning> {
         position,
         snapshot,
     })
+}
+
+/// Like a query, the first snapshot of a materialized view has all that its user has committed.
+fn await_own_commits(subscriber: &Subscriber, request: &Request) -> Result<()> {
+    let follower = &subscriber.follower;
+    let Some(definition) = follower.view.definition() else {
+        return Ok(());
+    };
+
+    let execution = subscriber.execution()?;
+    execution.await_own_writes(follower.view.id, definition)?;
+    while let Some(warning) = follower.control.warnings.pop() {
+        request.warnings.push(warning);
+    }
+    Ok(())
 }
 
 fn plan_filter(subscriber: &Subscriber, request: &Request) -> Result<Option<Filter>> {

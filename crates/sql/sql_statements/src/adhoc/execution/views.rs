@@ -321,7 +321,7 @@ impl Execution {
     }
 
     /// Waits until a view has the writes of this session, and the commits of its user's others.
-    fn await_own_writes(&self, id: RelationId, definition: &Definition) -> Result<()> {
+    pub(crate) fn await_own_writes(&self, id: RelationId, definition: &Definition) -> Result<()> {
         let objects = self.engine.objects();
         let user = self.access.caller.principal();
         let commits = &self.runner.user_commits;
