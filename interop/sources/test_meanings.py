@@ -136,7 +136,7 @@ def check_warnings(source, warned, silent):
 def test_other_comparisons_of_postgres_warn(pg):
     pg.run("""CREATE EXTENSION citext; CREATE TABLE t (id int PRIMARY KEY, mail citext, price money,
         host inet, name text COLLATE "en-x-icu", code varchar(9))""")
-    warned = ["max(mail)", "max(price)", "min(host)", "name < 'b'"]
+    warned = ["min(host)", "name < 'b'"]
     silent = [
         "*",
         "lower(mail) = 'a'",
@@ -145,13 +145,17 @@ def test_other_comparisons_of_postgres_warn(pg):
         'max(name COLLATE "C")',
         "max(code)",
         "max(id)",
+        "max(translate(price, '$,', '')::numeric)",
     ]
     check_warnings(pg, *([f"SELECT {it} FROM @t" for it in each] for each in (warned, silent)))
 
-    for refused in ["count(DISTINCT mail)", "mail = 'a'", "mail LIKE 'a%'"]:
+    for refused in ["count(DISTINCT mail)", "mail = 'a'", "mail LIKE 'a%'", "max(mail)"]:
         query = here(pg, f"SELECT {refused} FROM @t")
         for statement in [query, f"CREATE MATERIALIZED VIEW mails AS {query}"]:
             assert 'the citext "mail"' in pg.platform.error(statement)
+
+    for refused in ["max(price)", "price = '1.5'"]:
+        assert 'the money "price"' in pg.platform.error(here(pg, f"SELECT {refused} FROM @t"))
 
 
 def test_collations_of_mysql_warn(maria):

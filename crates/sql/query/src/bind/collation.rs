@@ -86,7 +86,7 @@ impl Binder<'_> {
             .cloned()
         {
             Some(labels) if key.kind == Type::Text => self.rank(&mut key, &labels)?,
-            _ => self.warn_of_comparison(key.collation),
+            _ => self.check_order(key.collation)?,
         }
         Ok(key)
     }
@@ -108,7 +108,7 @@ impl Binder<'_> {
                 self.collation(value.collation),
                 Some(Collation::MysqlEnum(_))
             ) {
-                self.warn_of_comparison(value.collation);
+                self.check_order(value.collation)?;
             }
         }
         Ok(None)
@@ -130,29 +130,61 @@ impl Binder<'_> {
         &self,
         values: impl IntoIterator<Item = &'e Expr>,
     ) -> Result<()> {
-        for id in values.into_iter().filter_map(|it| it.collation) {
-            let found = self.program.collations.columns.get(usize::from(id));
-            let Some((column, Collation::OtherEquality(rule))) = found else {
-                continue;
-            };
-
-            // A stored view goes on as it was accepted.
-            if rule == "citext" && self.view_inputs.is_none() {
-                let error = error!(
-                    FEATURE_NOT_SUPPORTED,
-                    "the database ignores the case of the citext \"{column}\", but this query \
-                     would compare its bytes"
-                );
-                return Err(error.with_hint(
-                    "Ignore the case with lower(), or accept the bytes with a cast to text.",
-                ));
+        for id in values.into_iter().map(|it| it.collation) {
+            if matches!(self.collation(id), Some(Collation::OtherEquality(_))) {
+                self.refuse_citext(id)?;
+                self.warn_of_comparison(id);
             }
-            self.warn_of_comparison(Some(id));
         }
         Ok(())
     }
 
-    pub(super) fn warn_of_comparison(&self, id: Option<CollationId>) {
+    /// Refuses to order a `citext` or a `money`, and warns of any other order that the database has.
+    pub(super) fn check_order(&self, id: Option<CollationId>) -> Result<()> {
+        self.refuse_citext(id)?;
+        self.refuse_money(id)?;
+        self.warn_of_comparison(id);
+        Ok(())
+    }
+
+    fn refuse_citext(&self, id: Option<CollationId>) -> Result<()> {
+        let Some(column) = self.newly_compared_column(id, "citext") else {
+            return Ok(());
+        };
+        let error = error!(
+            FEATURE_NOT_SUPPORTED,
+            "the database ignores the case of the citext \"{column}\", but this query would \
+             compare its bytes"
+        );
+        Err(error
+            .with_hint("Ignore the case with lower(), or accept the bytes with a cast to text."))
+    }
+
+    /// Its text is like `$1,000.00`, which comes before `$9.00`, and differs from `1000`.
+    pub(super) fn refuse_money(&self, id: Option<CollationId>) -> Result<()> {
+        let Some(column) = self.newly_compared_column(id, "money") else {
+            return Ok(());
+        };
+        let error = error!(
+            FEATURE_NOT_SUPPORTED,
+            "the database compares the money \"{column}\" as a number, but this query would \
+             compare its text"
+        );
+        Err(error.with_hint(
+            "Convert it, as in translate(price, '$,', '')::numeric, or accept the bytes with a \
+             cast to text.",
+        ))
+    }
+
+    /// Returns the name of a column of this type, unless a stored view compares it. That goes on as
+    /// it was accepted.
+    fn newly_compared_column(&self, id: Option<CollationId>, type_name: &str) -> Option<&str> {
+        let (column, collation) = self.program.collations.columns.get(usize::from(id?))?;
+        let has_type = matches!(collation, Collation::OtherEquality(name) if name == type_name);
+        (has_type && self.view_inputs.is_none()).then_some(column.as_str())
+    }
+
+    fn warn_of_comparison(&self, id: Option<CollationId>) {
         let collations = &self.program.collations;
         let found = id.and_then(|it| collations.columns.get(usize::from(it)));
         let Some((column, collation)) = found.filter(|_| !collations.is_quiet) else {

@@ -108,6 +108,8 @@ impl<'a> Binder<'a> {
         if is_ordering(operator) {
             self.order_operands(&mut [left, right])?;
         } else {
+            self.refuse_money(left.collation)?;
+            self.refuse_money(right.collation)?;
             self.check_equality([&*left, &*right])?;
         }
         Ok(())
@@ -158,9 +160,10 @@ impl<'a> Binder<'a> {
         };
 
         // The elements of an array cannot be ranked, so an enum is text here.
+        self.refuse_money(array.collation)?;
         self.check_equality([&array])?;
         if is_ordering(operator) {
-            self.warn_of_comparison(value.collation.take().or(array.collation));
+            self.check_order(value.collation.take().or(array.collation))?;
         }
 
         // A NULL stands in for an element while the operator is resolved.

@@ -167,9 +167,7 @@ impl SourceColumns<'_> {
                     && ids(before, earlier.read) == ids(now, self.read)
             }
             (ViewSource::Topic(before), ViewSource::Topic(now)) => {
-                now.has_watermark_of(before)
-                    && read_alike(before, now)
-                    && now.resolves_like(before)
+                now.has_watermark_of(before) && read_alike(before, now) && now.resolves_like(before)
             }
             (ViewSource::Undeclared(before), ViewSource::Undeclared(now)) => {
                 before.has_same_records(now)
