@@ -178,7 +178,8 @@ def test_a_script_creates_the_sinks_again_that_have_waited(dev):
     with pytest.raises(psycopg.Error, match="already exists"):
         project.run("CREATE SINK @.passed FROM @.tapped INTO KAFKA (topic = '@-passed')")
     with pytest.raises(psycopg.Error, match="on_cascade was removed"):
-        project.run("CREATE SINK @.old FROM @.mart INTO KAFKA (topic = 'x', on_cascade = 'wait')")
+        project.run("CREATE SINK @.old FROM @.mart INTO KAFKA (topic = 'x', on_cascade = 'drop')")
+    project.run("CREATE SINK @.old FROM @.mart INTO KAFKA (topic = '@-old', on_cascade = 'wait')")
 
 
 def test_a_waiting_sink_reports_an_input_that_does_not_fit(dev):

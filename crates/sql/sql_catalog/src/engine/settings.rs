@@ -221,7 +221,7 @@ settings! {
     File "mainstem.sql.user.max.stream.threads": Type::Integer(1, i32::MAX as u64), "",
         "The `num.stream.threads` that a user's new query gets if its session asks for more. If empty, 16 or two for each processor, whichever is more.";
     Session "mainstem.sql.views.history": Type::History, "",
-        "The default of a materialized view's option `history`: `keep` or `discard`. As a setting of the server, `discard` counts only after a DROP.";
+        "The default of a materialized view's option `history`: `keep` or `discard`. With `protect` or no value, a loss of history is refused. As a setting of the server, `discard` counts only after a DROP.";
     File "state.dir": Type::Text, "",
         "Directory of the state, also as `ksql.streams.state.dir`. If empty, `$STATE_DIRECTORY` or a temporary directory.";
 }
@@ -575,12 +575,10 @@ impl Type {
                 is_one_of(["ksql", "postgres"]),
                 "postgres or ksql".to_owned(),
             ),
-            Self::History if value.eq_ignore_ascii_case("protect") => (
-                false,
-                "keep or discard, or left out: a loss of history is now refused by default"
-                    .to_owned(),
+            Self::History => (
+                is_one_of(["keep", "discard"]) || value.eq_ignore_ascii_case("protect"),
+                "keep, discard or protect".to_owned(),
             ),
-            Self::History => (is_one_of(["keep", "discard"]), "keep or discard".to_owned()),
             Self::OffsetReset => (
                 is_one_of(["earliest", "latest"]),
                 "earliest or latest".to_owned(),

@@ -143,7 +143,8 @@ pub(super) fn system_setting(
     let keeps = find(present, HISTORY).is_some_and(|it| it.trim().eq_ignore_ascii_case("keep"));
     let (name, value) = match (name, value.trim().to_ascii_lowercase().as_str(), keeps) {
         (KEEP, "true", _) => (HISTORY, "keep"),
-        (KEEP, "false", true) | (PROTECT, "true", false) | (HISTORY, "protect", _) => (HISTORY, ""),
+        (KEEP, "false", true) => (HISTORY, ""),
+        (PROTECT, "true", false) => (HISTORY, "protect"),
         (PROTECT, "false", false) => (HISTORY, "discard"),
         // These two were independent, so neither takes back what the other has chosen.
         (KEEP | PROTECT, _, _) => return BTreeMap::new(),
@@ -176,7 +177,7 @@ mod tests {
         for (changes, expected) in [
             ("keep=true", "keep"),
             ("keep=true keep=false", ""),
-            ("protect=false protect=true keep=false", ""),
+            ("protect=true keep=false", "protect"),
             ("keep=true protect=false", "keep"),
             ("protect=true protect=false", "discard"),
         ] {

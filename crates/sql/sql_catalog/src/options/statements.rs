@@ -119,7 +119,9 @@ impl Statement {
             ),
             _ if name == REMOVED_ON_CASCADE => (
                 format!("the option {REMOVED_ON_CASCADE} was removed"),
-                "Leave it out. A sink always waits for an input that CASCADE drops.".to_owned(),
+                "Leave it out. A sink waits for a relation that CASCADE drops, and goes with a \
+                 schema."
+                    .to_owned(),
             ),
             StatementKind::Source => (
                 format!("unrecognized parameter \"{name}\""),
