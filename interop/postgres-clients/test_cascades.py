@@ -171,6 +171,9 @@ def test_a_script_creates_the_sinks_again_that_have_waited(dev):
         )
         project.swap_staged()
         project.create_mart()
+        if number == 2:
+            with pytest.raises(psycopg.Error, match="already exists, with another target"):
+                project.run(f"CREATE SINK @.copy FROM @.mart {project.into_file('elsewhere')}")
         project.run(f"CREATE SINK @.copy FROM @.mart {project.into_file('copy')}", "FLUSH @.copy")
 
     assert sorted(it["n"] for it in project.records("passed")) == [1, 2]

@@ -1,32 +1,73 @@
 //! Lets a new sink take the place of one that is dropped, or that has only outlasted its input.
 use super::Editor;
+use postgres_wire::codes;
 use query::{
-    Result,
+    Error, Result,
     definition::{CreateSink, Existing, Kind, Name},
 };
 use sql_catalog::catalog::{
-    dropped_sinks::DroppedSink, objects::Objects, relation::Relation, waiting_sinks::WAIT_MS,
+    connectors::ManagedConnector, dropped_sinks::DroppedSink, objects::Objects, relation::Relation,
+    waiting_sinks::WAIT_MS,
 };
+use sql_relations::connectors::event_settings::share_target;
+use std::sync::Arc;
+
+/// A sink that has made way for a new one of its name, although its input is back.
+pub(super) struct WorkingSink {
+    name: Name,
+    target: SinkTarget,
+}
+
+enum SinkTarget {
+    Topic(String),
+    Connector(Arc<ManagedConnector>),
+}
+
+impl SinkTarget {
+    fn of(objects: &Objects, name: &Name) -> Option<Self> {
+        if let Some(connector) = objects.find_sink(name, &[]) {
+            return Some(Self::Connector(Arc::clone(connector)));
+        }
+        let topic = objects.find_sink_view(name, &[])?.query.option("topic")?;
+        Some(Self::Topic(topic.to_owned()))
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Topic(one), Self::Topic(other)) => one == other,
+            (Self::Connector(one), Self::Connector(other)) => {
+                one.target() == other.target() && share_target(&one.settings, &other.settings)
+            }
+            _ => false,
+        }
+    }
+}
 
 impl Editor<'_> {
     /// A script that drops an input with `CASCADE` may expect that its sinks are gone, and create them
-    /// again.
+    /// again. Returns the sink that had the name, unless that still waits.
     pub(super) fn free_name_of_waiting_sink(
         &mut self,
         create: &CreateSink,
         schema: &str,
-    ) -> Result<()> {
+    ) -> Result<Option<WorkingSink>> {
         let name = Name {
             schema: Some(schema.to_owned()),
             name: create.name.name.clone(),
         };
         let view = self.objects.find_sink_view(&name, &[]);
-        let outlasted_at_ms = match view {
-            Some(view) => view.outlasted_at_ms(),
-            None => {
-                let sink = self.objects.find_sink(&name, &[]);
-                sink.and_then(|it| it.wait.as_ref()?.dropped_at_ms)
-            }
+        let connector = self.objects.find_sink(&name, &[]);
+        let (outlasted_at_ms, waits) = match (view, connector.and_then(|it| it.wait.as_ref())) {
+            (Some(view), _) => (
+                view.outlasted_at_ms(),
+                view.awaited_input().is_some() && self.objects.reattached(view).is_none(),
+            ),
+            (None, Some(wait)) => (wait.dropped_at_ms, wait.awaited.is_some()),
+            (None, None) => return Ok(None),
+        };
+        let is_callers = match connector {
+            Some(connector) => self.roles.owns(&connector.privileges),
+            None => view.is_some_and(|it| self.roles.manages(&self.objects, it)),
         };
 
         let wants_name = match create.existing {
@@ -36,10 +77,29 @@ impl Editor<'_> {
             Existing::Keep => false,
         };
         let now_ms = self.scope.client.now_ms();
-        if wants_name && outlasted_at_ms.is_some_and(|it| now_ms - it < WAIT_MS) {
-            self.remove(Kind::Sink, &[&name], false)?;
+        let is_recent = outlasted_at_ms.is_some_and(|it| now_ms - it < WAIT_MS);
+        if !wants_name || !is_callers || !is_recent {
+            return Ok(None);
         }
-        Ok(())
+
+        let target = SinkTarget::of(&self.objects, &name).filter(|_| !waits);
+        self.remove(Kind::Sink, &[&name], false)?;
+        Ok(target.map(|target| WorkingSink { name, target }))
+    }
+
+    /// Refuses a new sink that would leave the target of the earlier one without its updates.
+    pub(super) fn check_takes_over(&self, earlier: &WorkingSink) -> Result<()> {
+        let name = &earlier.name;
+        if SinkTarget::of(&self.objects, name).is_some_and(|it| it.is_same(&earlier.target)) {
+            return Ok(());
+        }
+
+        let message = format!(
+            "sink \"{}\" already exists, with another target or other options for it",
+            name.name
+        );
+        Err(Error::new(codes::DUPLICATE_TABLE, message)
+            .with_hint(format!("Choose another name, or first run DROP SINK {name}.")))
     }
 
     /// Whether a new sink would go on at the position of an existing one, if that were dropped.
@@ -111,9 +171,17 @@ impl Editor<'_> {
         sinks.retain(|it| {
             !self.objects.relations.contains_key(&it.view.id)
                 && !is_displaced(committed, &it.view)
-                && self.roles.manages(&self.objects, &it.view)
+                && self.is_callers(it)
         });
         sinks
+    }
+
+    /// As for a replacement, the owner of a schema has no say over the connectors in it.
+    fn is_callers(&self, sink: &DroppedSink) -> bool {
+        match &sink.connector {
+            Some(connector) => self.roles.owns(&connector.privileges),
+            None => self.roles.manages(&self.objects, &sink.view),
+        }
     }
 
     /// Returns the caller's dropped sink that had this one name, unless that is in use again.
@@ -129,9 +197,7 @@ impl Editor<'_> {
             name: name.name.clone(),
         };
         let sinks = self.objects.dropped_sinks.values();
-        let own = sinks.filter(|it| {
-            it.view.full_name() == name && self.roles.manages(&self.objects, &it.view)
-        });
+        let own = sinks.filter(|it| it.view.full_name() == name && self.is_callers(it));
         let latest = own.max_by_key(|it| it.time_ms)?;
         Some(Relation::clone(&latest.view))
     }
