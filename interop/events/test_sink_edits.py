@@ -180,3 +180,14 @@ def test_a_file_renames_a_sink(orders, tmp_path):
     apply("renamed", "--prune")
     orders.send(2, 0, 0)
     assert [it["id"] for it in orders.output("renamed")] == [1, 2]
+
+
+def test_a_dropped_sink_deletes_no_later_topic_of_the_same_name(orders):
+    topic = f"{orders.name}_out"
+    orders.sink(ONCE)
+    orders.query("DROP SINK {0}_out")
+    orders.dev.command("topic", "delete", topic, "--yes")
+    orders.dev.command("topic", "create", topic)
+
+    with pytest.raises(psycopg.Error, match="is not the one that the dropped sink"):
+        orders.query("DROP SINK {0}_out DELETE TOPIC")

@@ -6,7 +6,10 @@ use query::{
     definition::{Kind, Name},
 };
 use sql_catalog::catalog::relation::Relation;
-use sql_runtime::rights::{read_only::check_topic, roles::Roles};
+use sql_runtime::{
+    cluster::brokers::topic_id,
+    rights::{read_only::check_topic, roles::Roles},
+};
 use web::Operation;
 
 impl Editor<'_> {
@@ -142,11 +145,36 @@ impl Editor<'_> {
     /// Deletes what a dropped view has left. Its state goes with its topic.
     pub(super) fn purge(&mut self, view: &Relation) -> Result<String> {
         self.delete_topic_of(view)?;
+        if view.is_kafka_sink() {
+            self.check_topic_is_same(view)?;
+        }
+
         Ok(format!(
             "Deleted the state and the topic of the dropped {} {}.",
             if view.is_unlisted() { "sink" } else { "view" },
             view.full_name()
         ))
+    }
+
+    /// Days can have passed since a sink was dropped, in which somebody may have reused the name.
+    fn check_topic_is_same(&self, dropped: &Relation) -> Result<()> {
+        let Some(definition) = dropped.definition() else {
+            return Ok(());
+        };
+        let client = self.scope.client;
+        let topic = &definition.topic;
+
+        let present = client.control.wait(Box::pin(topic_id(client.cluster()?, topic)))??;
+        if present.is_none_or(|it| it == definition.topic_id) {
+            return Ok(());
+        }
+
+        let message = format!(
+            "the topic {topic} is not the one that the dropped sink {} has written",
+            dropped.full_name()
+        );
+        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message)
+            .with_hint(format!("To delete it anyway, run mainstem topic delete {topic}.")))
     }
 
     fn delete_topic_of(&mut self, view: &Relation) -> Result<()> {

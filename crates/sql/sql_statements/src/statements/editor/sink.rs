@@ -78,9 +78,13 @@ impl Editor<'_> {
 
         if let Some(dropped) = self.predecessor(&view, has_same_topic)? {
             view.id = dropped.view.id;
+            let way_to_repeat = match dropped.connector {
+                Some(_) => "drop it with DELETE TOPIC, which leaves the target alone",
+                None => "drop it, empty its topic",
+            };
             self.warnings.push(format!(
-                "the sink goes on where the dropped sink {} has ended; to write all events again, \
-                 drop it with DELETE TOPIC and create it again",
+                "the sink goes on where the dropped sink {} has ended, and its target gets no \
+                 earlier event; to write them all again, {way_to_repeat}, and create it again",
                 dropped.view.full_name()
             ));
         }
