@@ -1,6 +1,6 @@
 //! Pure: remembers the dropped sinks of events, so that a new one can go on where one has ended.
 //!
-//! Such a sink keeps its offsets and its state for as long as a dropped view does. Its successor gets
+//! Such a sink keeps its offsets and its state for as long as it would wait for an input. Its successor gets
 //! the id of its relation, and is then a replacement like any other. The entries follow from the
 //! commands that drop them, and are stored nowhere.
 use super::{connectors::ManagedConnector, objects::Objects, relation::Relation};

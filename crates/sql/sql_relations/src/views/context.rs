@@ -39,6 +39,8 @@ use std::{
 use streams::BoxError;
 
 const SUSPENSION_MS: i64 = 24 * 3_600_000;
+/// Five days, and five hours in which nothing resumes. Brokers keep offsets for seven.
+const SINK_SUSPENSION_MS: i64 = 125 * 3_600_000;
 
 /// The limit of a view's topics. A joined or aggregated row is larger than its records.
 pub(super) const MAX_RECORD_BYTES: i64 = 8 << 20;
@@ -107,6 +109,12 @@ impl ViewContext {
     /// A dropped view resumes only well before any server deletes its state.
     pub(super) fn resumption_ms(&self) -> i64 {
         self.suspension_ms() / 24 * 23
+    }
+
+    /// Returns for how long a dropped sink of events keeps its position and its state.
+    pub(super) fn sink_suspension_ms(&self) -> i64 {
+        self.environment
+            .within_deadline(SINK_SUSPENSION_MS, Deadline::retention_ms)
     }
 
     pub(super) fn admin(&self) -> Admin {

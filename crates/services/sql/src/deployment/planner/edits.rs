@@ -165,6 +165,7 @@ impl Planner<'_> {
 
     fn foresee(&self, engine: &Arc<Engine>, view: Relation) -> Result<(Relation, Forecast)> {
         let committed = self.committed.objects();
+        let returned = committed.dropped_sinks.get(&view.id).map(|it| &it.view);
         let replaced = committed.relations.get(&view.id).filter(|it| it.emits());
         let mut found = Forecast::New;
         let make = |mut new: NewView| {
@@ -174,6 +175,7 @@ impl Planner<'_> {
                 .or(committed.dropped.get(&new.topic).map(|(view, _)| view));
             new.previous = previous
                 .or(replaced)
+                .or(returned)
                 .and_then(|it| it.definition().cloned())
                 .map(Arc::new);
 
@@ -189,7 +191,10 @@ impl Planner<'_> {
             if running != Some(definition.marker_generation()) {
                 warnings.extend(revision_warnings(&definition));
             }
-            found = forecast;
+            found = match forecast {
+                Forecast::KeepsState if returned.is_some() => Forecast::New,
+                forecast => forecast,
+            };
             Ok((definition, warnings))
         };
 

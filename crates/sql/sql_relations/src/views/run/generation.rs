@@ -346,9 +346,14 @@ impl Generation {
     async fn until_expired(&self, wanted: &WantedView) {
         let context = &self.context;
         let dropped_at_ms = wanted.dropped_at_ms.unwrap_or(context.environment.now());
+        let suspension_ms = match self.view.kind {
+            DefinitionKind::Events { .. } => context.sink_suspension_ms(),
+            _ => context.suspension_ms(),
+        };
+
         loop {
             let now_ms = context.environment.now();
-            let left_ms = dropped_at_ms + context.suspension_ms() - now_ms;
+            let left_ms = dropped_at_ms + suspension_ms - now_ms;
             if left_ms > 0 {
                 sleep(Duration::from_millis(left_ms.unsigned_abs())).await;
                 continue;

@@ -302,6 +302,11 @@ impl MaterializedViews {
         self.context.resumption_ms()
     }
 
+    /// Returns for how long a new sink can go on where a dropped one has ended.
+    pub fn sink_resumption_ms(&self) -> i64 {
+        self.context.sink_suspension_ms() / 25 * 24
+    }
+
     pub fn result_log(&self, view: &Definition) -> String {
         self.context.result_log(&view.id)
     }

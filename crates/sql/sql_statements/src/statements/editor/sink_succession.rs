@@ -159,7 +159,7 @@ impl Editor<'_> {
             .values()
             .map(|it| DroppedSink::clone(it));
         let mut sinks = Vec::from_iter(
-            earlier.filter(|it| now_ms - it.time_ms < client.relations.views.resumption_ms()),
+            earlier.filter(|it| now_ms - it.time_ms < client.relations.views.sink_resumption_ms()),
         );
         for view in committed.relations.values() {
             let makes_way = client.access.applies_file && view.full_name() == successor.full_name();
