@@ -8,6 +8,7 @@ from event_fixtures import read, time_text, values
 
 from suitekit.processes import CommandError, run
 from suitekit.servers import MAINSTEM
+from suitekit.waiting import until
 
 DAY_S = 86_400
 COLUMNS = "id int, cents int, at timestamptz, WATERMARK FOR at AS at"
@@ -191,3 +192,28 @@ def test_a_dropped_sink_deletes_no_later_topic_of_the_same_name(orders):
 
     with pytest.raises(psycopg.Error, match="is not the one that the dropped sink"):
         orders.query("DROP SINK {0}_out DELETE TOPIC")
+
+
+def test_the_state_outlasts_compaction(start_dev):
+    def send(number):
+        dev.produce("offers", [f'tea|{{"id": {number}}}'], "-K", "|")
+
+    def sink(columns):
+        query = f"SELECT DISTINCT ON (id) {columns} FROM offers"
+        dev.query(f"CREATE OR REPLACE SINK once FROM ({query}) INTO KAFKA (topic = 'once')")
+
+    dev = start_dev("log.cleaner.backoff.ms=200")
+    settings = ["cleanup.policy=compact", "segment.ms=200", "min.cleanable.dirty.ratio=0.01"]
+    dev.command("topic", "create", "offers", *(f"--config={it}" for it in settings))
+    dev.query("CREATE SOURCE offers (id int) FROM KAFKA (envelope = 'append')")
+    sink("id")
+    send(1)
+    dev.query("FLUSH once")
+    until(lambda: send(2) or dev.query("SELECT min(id) FROM offers") == [(2,)])
+    dev.query("FLUSH once")
+
+    sink("id, id * 2 AS twice")
+    send(1)
+    send(3)
+    dev.query("FLUSH once")
+    assert [it["id"] for it in values(read(dev.addresses["kafka"], "once"))] == [1, 2, 3]

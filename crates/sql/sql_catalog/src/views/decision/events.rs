@@ -99,13 +99,18 @@ impl<'a> Decider<'a, '_> {
                 && readers.any(|it| new.sources[it].topic() == extent.topic)
         };
         let mut needed = Vec::from_iter(self.facts.extents.iter().filter(is_needed).cloned());
-        if expired_records(new, &needed).is_none() {
+        if needed.is_empty() {
             return Ok(None);
         }
 
-        let forgotten = self.forgotten_topics()?;
-        needed.retain(|it| !forgotten.contains(&it.topic));
-        Ok(expired_records(new, &needed))
+        if expired_records(new, &needed).is_some() {
+            let forgotten = self.forgotten_topics()?;
+            needed.retain(|it| !forgotten.contains(&it.topic));
+        }
+        match expired_records(new, &needed) {
+            Some(reason) => Ok(Some(reason)),
+            None => self.compacted_records(),
+        }
     }
 
     /// Returns the previous generation with the new plan and sources, if its state fits those.

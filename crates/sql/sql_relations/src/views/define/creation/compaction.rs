@@ -70,7 +70,7 @@ impl ViewCreator<'_> {
 
     /// Looks for gaps in what a view of an earlier release has read.
     pub(super) async fn uncounted_gaps(&self, view: &Definition) -> Result<Option<String>> {
-        if view.history.counts_records {
+        if view.history.counts_records || view.plan.emits() {
             return Ok(None);
         }
 
@@ -90,12 +90,13 @@ impl ViewCreator<'_> {
 
     async fn compacted_streams(&self, view: &Definition) -> Result<Vec<CompactedStream>> {
         let mut streams = Vec::new();
-        if view.is_frozen() || view.plan.emits() {
+        if view.is_frozen() {
             return Ok(streams);
         }
 
         for (index, extent) in view.extents.iter().enumerate() {
-            if view.sources[index].is_append_only() && self.is_compacted(extent).await? {
+            let has_history = !view.plan.emits() || view.plan.remembers(index);
+            if has_history && view.sources[index].is_append_only() && self.is_compacted(extent).await? {
                 let progress = Progress::stable(self.context, view).await?;
                 streams.push(stream_of(index, extent, &progress));
             }
