@@ -97,6 +97,28 @@ def test_a_replacement_keeps_events_and_readers(dev: Dev) -> None:
     dev.query("DROP MATERIALIZED VIEW kept DELETE TOPIC")
 
 
+@pytest.mark.parametrize("harm", ["lack", "repeat"])
+def test_a_dropped_view_starts_anew_only_if_its_harm_is_accepted(dev: Dev, harm: str) -> None:
+    source, view = f"knocks_{harm}", f"noted_{harm}"
+    create = f"CREATE MATERIALIZED VIEW {view} WITH (retention = '7 days'{{}}) AS TABLE {source}"
+    declare(dev, source)
+    send(dev, source, [1])
+    dev.query(create.format(""))
+    assert flushed(dev, view) == [(1,)]
+
+    if harm == "lack":
+        dev.command("topic", "empty", source, "--yes")
+    else:
+        dev.query(f"CREATE SINK told FROM {view} INTO KAFKA (topic = 'told')")
+    dev.query(f"DROP MATERIALIZED VIEW {view} CASCADE")
+    with pytest.raises(psycopg.Error, match=f"would {harm}"):
+        dev.query(create.format(""))
+
+    dev.query("DROP SINK IF EXISTS told")
+    dev.query(create.format(", history = 'discard'"))
+    assert flushed(dev, view) == ([] if harm == "lack" else [(1,)])
+
+
 def test_apply_discards_no_events_unless_that_is_accepted(dev: Dev, tmp_path: Path) -> None:
     def apply(kind: str, *flags: str) -> None:
         path.write_text(f"""CREATE SOURCE beats (id {kind}) FROM KAFKA (topic = 'beats');

@@ -31,6 +31,7 @@ pub mod naming;
 mod outdated_views;
 mod rejected_rows;
 pub mod request;
+mod returning_views;
 pub mod scope;
 pub mod script;
 pub mod session;

@@ -1,7 +1,8 @@
-//! Pure: the names of dropped relations, so that `mainstem undo list` can say whose a topic was.
+//! Pure: the names of dropped relations, so that `mainstem undo list` can say whose a topic was, and
+//! a view with retention can tell what its predecessor had.
 //!
 //! They follow from the commands that drop them, and are stored nowhere.
-use super::{objects::Objects, relation::Relation};
+use super::{definition::Extent, objects::Objects, relation::Relation};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Each command copies the catalog.
@@ -14,6 +15,8 @@ pub struct FormerRelation {
     pub topic: String,
     /// The ids in the names of its internal topics, and of those of its family.
     pub view_ids: BTreeSet<String>,
+    /// For a view with retention, what its streams had at first.
+    pub retained_streams: Option<Vec<Extent>>,
 }
 
 impl Objects {
@@ -22,7 +25,15 @@ impl Objects {
             return;
         };
         let trunks = dropped.families().map(|it| &it.trunk);
+        let retained = dropped.definition().filter(|_| dropped.has_retention());
+        let retained_streams = retained.map(|view| {
+            let sources = view.sources.iter().zip(&view.extents);
+            let streams = sources.filter(|(source, _)| source.is_append_only());
+            streams.map(|(_, extent)| extent.clone()).collect()
+        });
+
         let former = FormerRelation {
+            retained_streams,
             name: dropped.full_name().to_string(),
             topic: topic.to_owned(),
             view_ids: dropped

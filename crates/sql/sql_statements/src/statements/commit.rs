@@ -4,6 +4,7 @@
 use super::{
     connectors,
     naming::topic_names,
+    returning_views,
     scope::{Client, Scope},
     sink_drops,
     sink_formats::NewSink,
@@ -259,7 +260,10 @@ pub fn define(
             check_limit(scope, &view)?;
             match chosen {
                 Some(topic) => topic.clone(),
-                None if view.has_retention() => unused_topic(scope, &view)?,
+                None if view.has_retention() => {
+                    returning_views::check_restart(scope, &view, &options)?;
+                    unused_topic(scope, &view)?
+                }
                 None => default_topic(scope.objects(), &view),
             }
         }
