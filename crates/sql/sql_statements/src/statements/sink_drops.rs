@@ -57,7 +57,17 @@ pub(super) fn delete_delivered_events(
         if let Some(earlier) = generation_of(committed, sink)
             && earlier.connector() != Some(sink.connector_name().as_str())
         {
-            let deletion = client.relations.views.delete_delivered_events(earlier);
+            let views = &client.relations.views;
+            let has_lost_name = committed.sinks().any(|other| {
+                other.own_view() != sink.own_view()
+                    && earlier.connector() == Some(other.connector_name().as_str())
+            });
+            // The group of that name would never become empty.
+            if !has_lost_name {
+                client.control.wait(Box::pin(views.until_connector_stops(earlier)))??;
+            }
+
+            let deletion = views.delete_delivered_events(earlier);
             client.control.wait(Box::pin(deletion))??;
         }
     }

@@ -35,21 +35,38 @@ impl MaterializedViews {
         Ok(view.connector().is_some() || !is_emptied)
     }
 
-    /// Waits until its deleted connector has committed for the last time, and deletes what that has
-    /// delivered.
+    /// Waits until its deleted connector has committed for the last time.
+    pub async fn until_connector_stops(&self, view: &Definition) -> Result<()> {
+        let Some(group) = group_of(view) else {
+            return Ok(());
+        };
+
+        let began = Instant::now();
+        while !is_empty_group(&self.context, &group).await? {
+            pause(began).await;
+        }
+        Ok(())
+    }
+
+    /// Deletes what its connector has delivered, so that a connector of any name begins after that.
     pub async fn delete_delivered_events(&self, view: &Definition) -> Result<()> {
         let context = &self.context;
         let Some(group) = group_of(view) else {
             return Ok(());
         };
 
-        let began = Instant::now();
-        while !is_empty_group(context, &group).await? {
-            pause(began).await;
-        }
-
         let mut delivered = Progress::of_group(context, &group).await?.offsets;
         delivered.retain(|at, _| *at.topic == *view.topic);
-        trim(context, &delivered).await
+        trim(context, &delivered).await?;
+
+        // If the sink got this name back, these offsets would be before the start of its topic.
+        let partitions = Vec::from_iter(delivered.into_keys());
+        let admin = context.admin();
+        for (at, deleted) in admin.delete_group_offsets(&group, &partitions).await {
+            if let Err(error) = deleted {
+                tracing::warn!("the group {group} keeps its offset of {at}: {error}");
+            }
+        }
+        Ok(())
     }
 }
