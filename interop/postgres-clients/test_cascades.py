@@ -9,7 +9,7 @@ from doctor import about, findings
 from subscriber import with_warnings
 
 from suitekit.servers import folder
-from suitekit.waiting import until_matches
+from suitekit.waiting import until, until_matches
 
 
 class Project:
@@ -206,3 +206,20 @@ def test_a_waiting_sink_reports_an_input_that_does_not_fit(dev):
     project.swap_staged()
     project.run("DROP SINK @.topic", "DROP MATERIALIZED VIEW IF EXISTS @.mart")
     assert not [it for it in findings(dev) if "unfit" in it]
+
+
+def test_a_sink_whose_input_does_not_return_is_dropped_and_reported(start_dev):
+    # The deadline shortens the five days to 15 seconds.
+    project = Project(start_dev("mainstem.sql.erasure.ms=30000"), "overdue")
+    project.run(
+        f"CREATE SINK @.copy FROM @.mart {project.into_file('copy')}",
+        "CREATE SINK @.topic FROM @.mart INTO KAFKA (topic = '@-topic')",
+        "FLUSH",
+        "DROP MATERIALIZED VIEW @.mart CASCADE",
+    )
+    assert sorted(project.states()) == ["copy", "topic"]
+
+    until(lambda: not project.states())
+    for sink in ["copy", "topic"]:
+        until(lambda sink=sink: about(project.dev, f"`overdue.{sink}`"))
+    assert project.target("copy") == [("Bern", 10), ("Oslo", 20)]

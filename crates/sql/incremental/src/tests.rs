@@ -9,6 +9,7 @@ mod join_order;
 mod percentile;
 mod postgres;
 mod sessions;
+mod sink_edits;
 mod sinks;
 mod small_state;
 mod source_filter;

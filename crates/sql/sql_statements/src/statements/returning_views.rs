@@ -11,7 +11,11 @@ use sql_catalog::{
 use sql_runtime::cluster::brokers::extent;
 
 /// Checks a new view with retention against the dropped one that had its name.
-pub(super) fn check_restart(scope: &Scope<'_>, view: &Relation, options: &ViewOptions) -> Result<()> {
+pub(super) fn check_restart(
+    scope: &Scope<'_>,
+    view: &Relation,
+    options: &ViewOptions,
+) -> Result<()> {
     let client = scope.client;
     let settings = HistorySettings::of(scope.engine(), &client.session);
     // The plan of a file lists that loss itself.
@@ -48,7 +52,9 @@ fn harm_of_restart(scope: &Scope<'_>, former: &FormerRelation) -> Result<Option<
 
     let has_read_it = |sink: &Relation| {
         let mut sources = sink.definitions().flat_map(|it| &it.sources);
-        sink.emits() && sink.awaited_input().is_some() && sources.any(|it| it.topic() == former.topic)
+        sink.emits()
+            && sink.awaited_input().is_some()
+            && sources.any(|it| it.topic() == former.topic)
     };
     let mut relations = scope.objects().relations.values();
     if let Some(sink) = relations.find(|it| has_read_it(it)) {
@@ -63,7 +69,9 @@ fn harm_of_restart(scope: &Scope<'_>, former: &FormerRelation) -> Result<Option<
         });
         if !has_all {
             let topic = &before.topic;
-            return Ok(Some(format!("it would lack the events that are deleted from {topic}")));
+            return Ok(Some(format!(
+                "it would lack the events that are deleted from {topic}"
+            )));
         }
     }
     Ok(None)
@@ -74,6 +82,8 @@ fn present_extent(scope: &Scope<'_>, topic: &str) -> Result<Option<Extent>> {
     if !client.topics()?.contains_key(topic) {
         return Ok(None);
     }
-    let found = client.control.wait(Box::pin(extent(client.cluster()?, topic)))?;
+    let found = client
+        .control
+        .wait(Box::pin(extent(client.cluster()?, topic)))?;
     found.map(Some)
 }

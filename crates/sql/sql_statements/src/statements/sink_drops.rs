@@ -64,7 +64,9 @@ pub(super) fn delete_delivered_events(
             });
             // The group of that name would never become empty.
             if !has_lost_name {
-                client.control.wait(Box::pin(views.until_connector_stops(earlier)))??;
+                client
+                    .control
+                    .wait(Box::pin(views.until_connector_stops(earlier)))??;
             }
 
             let deletion = views.delete_delivered_events(earlier);

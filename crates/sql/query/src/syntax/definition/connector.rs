@@ -138,7 +138,8 @@ impl Parser<'_> {
         // Each sink of a relation or a query waits for its input, so these words change nothing.
         if !matches!(input, SinkInput::Schema(_)) {
             options.retain(|(option, value)| {
-                let waits = matches!(value, OptionValue::Plain(it) if it.eq_ignore_ascii_case("wait"));
+                let waits =
+                    matches!(value, OptionValue::Plain(it) if it.eq_ignore_ascii_case("wait"));
                 !(waits && option == "on_cascade")
             });
         }

@@ -164,7 +164,9 @@ impl Editor<'_> {
         let client = self.scope.client;
         let topic = &definition.topic;
 
-        let present = client.control.wait(Box::pin(topic_id(client.cluster()?, topic)))??;
+        let present = client
+            .control
+            .wait(Box::pin(topic_id(client.cluster()?, topic)))??;
         if present.is_none_or(|it| it == definition.topic_id) {
             return Ok(());
         }
@@ -173,8 +175,11 @@ impl Editor<'_> {
             "the topic {topic} is not the one that the dropped sink {} has written",
             dropped.full_name()
         );
-        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message)
-            .with_hint(format!("To delete it anyway, run mainstem topic delete {topic}.")))
+        Err(
+            Error::new(codes::NOT_IN_PREREQUISITE_STATE, message).with_hint(format!(
+                "To delete it anyway, run mainstem topic delete {topic}."
+            )),
+        )
     }
 
     fn delete_topic_of(&mut self, view: &Relation) -> Result<()> {

@@ -98,8 +98,11 @@ impl Editor<'_> {
             "sink \"{}\" already exists, with another target or other options for it",
             name.name
         );
-        Err(Error::new(codes::DUPLICATE_TABLE, message)
-            .with_hint(format!("Choose another name, or first run DROP SINK {name}.")))
+        Err(
+            Error::new(codes::DUPLICATE_TABLE, message).with_hint(format!(
+                "Choose another name, or first run DROP SINK {name}."
+            )),
+        )
     }
 
     /// Whether a new sink would go on at the position of an existing one, if that were dropped.

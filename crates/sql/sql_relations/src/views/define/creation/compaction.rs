@@ -96,7 +96,10 @@ impl ViewCreator<'_> {
 
         for (index, extent) in view.extents.iter().enumerate() {
             let has_history = !view.plan.emits() || view.plan.remembers(index);
-            if has_history && view.sources[index].is_append_only() && self.is_compacted(extent).await? {
+            if has_history
+                && view.sources[index].is_append_only()
+                && self.is_compacted(extent).await?
+            {
                 let progress = Progress::stable(self.context, view).await?;
                 streams.push(stream_of(index, extent, &progress));
             }
