@@ -209,7 +209,7 @@ def test_the_state_outlasts_compaction(start_dev):
     sink("id")
     send(1)
     dev.query("FLUSH once")
-    until(lambda: send(2) or dev.query("SELECT min(id) FROM offers") == [(2,)])
+    until("compaction", lambda: send(2) or dev.query("SELECT min(id) FROM offers") == [(2,)])
     dev.query("FLUSH once")
 
     sink("id, id * 2 AS twice")

@@ -9,7 +9,7 @@ from doctor import about, findings
 from subscriber import with_warnings
 
 from suitekit.servers import folder
-from suitekit.waiting import until, until_matches
+from suitekit.waiting import until_matches
 
 
 class Project:
@@ -219,7 +219,7 @@ def test_a_sink_whose_input_does_not_return_is_dropped_and_reported(start_dev):
     )
     assert sorted(project.states()) == ["copy", "topic"]
 
-    until(lambda: not project.states())
+    until_matches(project.states, {})
     for sink in ["copy", "topic"]:
-        until(lambda sink=sink: about(project.dev, f"`overdue.{sink}`"))
+        until_matches(lambda: findings(project.dev), f"`overdue.{sink}`")
     assert project.target("copy") == [("Bern", 10), ("Oslo", 20)]
