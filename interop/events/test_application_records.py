@@ -4,7 +4,8 @@ import io
 import json
 import struct
 from collections import Counter
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Event, Thread
 
@@ -571,7 +572,7 @@ def test_a_number_that_a_views_topic_cannot_hold_fails_its_row(topics, remedy):
     topics.run(f"{define} id, amount FROM {table}")
 
     topics.run(f"UPDATE {table} SET amount = 25e21")
-    with pytest.raises(psycopg.DataError, match='"amount" is too large'):
+    with pytest.raises(psycopg.DataError, match='"amount" does not fit'):
         topics.output(view)
     assert amounts() == [5]
 
@@ -585,3 +586,30 @@ def test_a_number_that_a_views_topic_cannot_hold_fails_its_row(topics, remedy):
     topics.run(statement)
     topics.output(view)
     assert amounts() == [5, amount]
+
+
+@pytest.mark.parametrize("form", ["avro", "json_sr"])
+def test_a_views_topic_has_all_digits(topics, form):
+    table, view = f"probes_{form}", f"probed_{form}"
+    small = Decimal("0.000000000000000001")
+    at = datetime(2026, 1, 31, 10, 0, 0, 999999, UTC)
+    topics.run(f"CREATE TABLE {table} (id int PRIMARY KEY, small numeric, at timestamptz)")
+    topics.run(f"INSERT INTO {table} VALUES (1, {small:f}, '{at}')")
+    query = f"SELECT id, small, at, id / 30000.0 AS rate FROM {table}"
+    options = f"value_format = '{form}'"
+    assert topics.run(f"CREATE MATERIALIZED VIEW {view} WITH ({options}) AS {query}") == ""
+
+    [record] = topics.output(view)
+    if form == "avro":
+        row = AvroDeserializer(topics.registry)(record.value(), context(view))
+    else:
+        row = json.loads(record.value()[5:], parse_float=Decimal)
+        row["at"] = datetime.fromisoformat(row["at"])
+    assert (row["small"], row["at"]) == (small, at)
+    assert round(row["rate"], 20) == Decimal("0.00003333333333333333")
+
+    # ksqlDB's dialect has narrower types, and must still find the row.
+    rounded = f"SELECT small = 0, rate > 0, UNIX_TIMESTAMP(`AT`) % 1000 FROM {view}"
+    with topics.server.connect() as connection:
+        connection.execute("SET 'mainstem.sql.dialect'='ksql'")
+        assert connection.execute(rounded).fetchall() == [(True, True, 999)]

@@ -48,7 +48,7 @@ pub struct Codec {
     payload: Option<SqlType>,
     /// Whether the columns of JSON were inferred from a sample.
     is_sampled: bool,
-    /// Whether some columns of JSON need the conversions of [`POSTGRES_VALUES`].
+    /// Whether some columns need the conversions of [`POSTGRES_VALUES`].
     has_postgres_values: bool,
     trims_decimals: bool,
     /// For formats of the registry.
@@ -155,7 +155,7 @@ impl Codec {
         let has_fields = matches!(
             self.format,
             Format::Avro | Format::Protobuf | Format::ProtobufNosr
-        ) && !self.bare;
+        ) && !self.bare && !self.has_postgres_values;
         Self {
             objects: has_objects.then(|| Arc::new(Objects::new(&self.columns, wanted, checks))),
             fields: has_fields.then(|| Arc::new(Fields::new(&self.columns, wanted))),

@@ -13,13 +13,13 @@ use crate::{
     source::RecordFormat,
     target::{PinnedSchema, Topic},
 };
-use field_type::{DEFAULT_SCALE, FieldType};
+use field_type::{DEFAULT_SCALE, FieldType, Misfit};
 use json::{JsonEncoder, JsonStyle};
 use kafka::KafkaSerializer;
 use pinned::PinnedEncoder;
 use query::{Column, Error, SqlState, Type, Value, Zone, algebra::canonical_number};
 use registered::RegistryEncoder;
-use schema::{data::Rounding, registry::Format};
+use schema::{SchemaId, data::Rounding, registry::Format};
 use std::{borrow::Cow, sync::Arc};
 
 /// Writes the keys or the values of one topic.
@@ -34,6 +34,8 @@ enum FormatEncoder {
     Json(JsonEncoder),
     /// The same, for rows whose values fit these types.
     CheckedJson(JsonEncoder, Vec<(Column, FieldType)>),
+    /// The same, after the id of a JSON Schema.
+    RegisteredJson(JsonEncoder, Box<RegistryEncoder>),
     Text(Type),
     Kafka(KafkaSerializer),
     Registered(Box<RegistryEncoder>),
@@ -139,6 +141,38 @@ impl RowEncoder {
         }
     }
 
+    /// Returns an encoder for values in Avro or JSON Schema. `record` is the namespace and the name
+    /// of the record in Avro. It sends no request.
+    pub(crate) fn registered_values(
+        columns: &[Column],
+        format: Format,
+        record: (&str, &str),
+        topic: Topic<'_>,
+    ) -> query::Result<Self> {
+        let (namespace, name) = record;
+        let registered = RegistryEncoder::new(columns, format, topic)?;
+        let registered = Box::new(registered.with_record_name(namespace, name));
+
+        let format = if format == Format::Json {
+            let json = JsonEncoder::new(columns, JsonStyle::Document);
+            FormatEncoder::RegisteredJson(json, registered)
+        } else {
+            FormatEncoder::Registered(registered)
+        };
+        Ok(Self {
+            format,
+            is_key: false,
+        })
+    }
+
+    /// Returns why the column with this index cannot have a value in a schema of the encoder's own.
+    pub(crate) fn misfit(&self, index: usize, value: &Value) -> Option<Misfit> {
+        match &self.format {
+            FormatEncoder::Registered(encoder) => encoder.misfit(index, value),
+            _ => None,
+        }
+    }
+
     /// Returns an encoder for values in the format of [`table::RowCodec`].
     pub fn table_rows(columns: &[Column]) -> Self {
         Self {
@@ -172,7 +206,7 @@ impl RowEncoder {
     /// Registers the schema, if the format has one. Otherwise the first row does. It blocks.
     pub fn register(&self) -> Result<(), EncodeError> {
         match &self.format {
-            FormatEncoder::Registered(encoder) => encoder.schema_id().map(drop),
+            FormatEncoder::Registered(encoder) | FormatEncoder::RegisteredJson(_, encoder) => encoder.schema_id().map(drop),
             FormatEncoder::Pinned(encoder) => encoder.register(),
             FormatEncoder::Json(_)
             | FormatEncoder::CheckedJson(..)
@@ -246,6 +280,10 @@ impl FormatEncoder {
                         .map_err(|misfit| misfit.in_column(column, value))?;
                 }
                 encoder.encode(row.into_iter(), out);
+            }
+            Self::RegisteredJson(encoder, registered) => {
+                SchemaId::Id(registered.schema_id()?).write(out);
+                encoder.encode(values, out);
             }
             Self::Registered(encoder) => encoder.encode(values, out)?,
             Self::Pinned(encoder) => encoder.encode(values, out)?,

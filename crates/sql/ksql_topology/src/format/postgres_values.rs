@@ -1,4 +1,4 @@
-//! Reads the topic of a materialized view, whose JSON has more digits than this dialect's types.
+//! Reads the topic of a materialized view, whose values have more digits than this dialect's types.
 use super::{from_json, json::Json};
 use crate::{
     eval::{RowError, fit},
@@ -7,7 +7,8 @@ use crate::{
 use query::{Type, Zone};
 use schema::data::{Decimal, Value};
 
-/// The property of the format JSON whose values are written as PostgreSQL's `to_jsonb` does.
+/// The property of a format whose values have all digits. JSON is then written as by PostgreSQL's
+/// `to_jsonb`.
 pub const POSTGRES_VALUES: &str = "postgresValues";
 
 /// Whether [`nearest`] can differ from [`from_json`] for this type.
@@ -39,6 +40,20 @@ pub(super) fn nearest(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError
             Ok(value.to_sql(kind, &utc))
         }
         _ => from_json(json, kind),
+    }
+}
+
+/// Rounds the decimals of a value from Avro. A number that is too large is NULL.
+pub(super) fn nearest_decimals(value: &Value, kind: &SqlType) -> Value {
+    match (value, kind) {
+        (Value::Decimal(number), &SqlType::Decimal { precision, scale }) => {
+            fit(number, precision, scale).map_or(Value::Null, Value::from)
+        }
+        (Value::Array(items), SqlType::Array(element)) => {
+            let items = items.iter().map(|item| nearest_decimals(item, element));
+            Value::Array(items.collect())
+        }
+        _ => value.clone(),
     }
 }
 

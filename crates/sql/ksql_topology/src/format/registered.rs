@@ -4,6 +4,7 @@ use super::{
     fields::MAX_PLANS,
     from_json,
     json::Json,
+    postgres_values::{POSTGRES_VALUES, nearest_decimals},
     resolution::{resolved, union_branch, units_per_millisecond},
 };
 use crate::{
@@ -53,6 +54,8 @@ pub(super) struct RegistryCodec {
     has_schema_id: bool,
     /// Whether records are JSON that can be read without its schema.
     pub(super) is_plain_json: bool,
+    /// Whether decimals can have more places than their columns; see [`POSTGRES_VALUES`].
+    rounds_decimals: bool,
     /// The schema that the topic had when its stream or table was declared.
     reader_id: Option<i32>,
     /// The columns as one type.
@@ -202,6 +205,7 @@ impl RegistryCodec {
             schema,
             has_schema_id,
             is_plain_json: info.format == Format::JsonSr && !columns.iter().any(has_branch),
+            rounds_decimals: info.properties.contains_key(POSTGRES_VALUES),
             reader_id: info.reader_schema_id(),
             kind: if bare {
                 columns[0].kind.clone()
@@ -271,6 +275,8 @@ impl RegistryCodec {
         let Value::Struct(values) = &data.value else {
             return Err(format!("{schema} is not a record with columns").into());
         };
+        let rounded = self.rounds_decimals.then(|| with_nearest_decimals(&schema, values, columns));
+        let values = rounded.as_deref().unwrap_or(&values[..]);
         let read = |it: &Field| {
             member(&schema, values, it)
                 .map_err(|error| RowError::from(format!("{}: {error}", it.name)))
@@ -329,6 +335,19 @@ impl RegistryCodec {
         };
         written.map_err(|error| row_error(&error))
     }
+}
+
+/// Returns the values of a struct, with the decimals that its columns can hold.
+fn with_nearest_decimals(schema: &Schema, values: &[Value], columns: &[Field]) -> Vec<Value> {
+    let mut rounded = values.to_vec();
+    for wanted in columns {
+        if let Some(index) = position(schema, &wanted.name)
+            && let Some(value) = rounded.get_mut(index)
+        {
+            *value = nearest_decimals(value, &wanted.kind);
+        }
+    }
+    rounded
 }
 
 fn row_error(error: &Error) -> RowError {

@@ -1,4 +1,4 @@
-//! Pure: the types that columns have in Avro and Protobuf.
+//! Pure: the types that columns have in Avro, Protobuf and JSON Schema.
 use super::EncodeError;
 use query::{Column, Error, SqlState, Type, Value, Zone};
 use schema::{
@@ -96,6 +96,25 @@ impl FieldType {
         json!(["null", required])
     }
 
+    /// Returns the JSON Schema of what the format `json` writes for it.
+    pub(super) fn json_schema(&self) -> Json {
+        let required = match self {
+            Self::Text(Type::Json | Type::Jsonb) => return json!({}),
+            Self::Boolean => json!({ "type": "boolean" }),
+            Self::Int => json!({ "type": "integer", "connect.type": "int32" }),
+            Self::Long => json!({ "type": "integer", "connect.type": "int64" }),
+            Self::Float | Self::Double | Self::Decimal { .. } => json!({ "type": "number" }),
+            Self::Array(element) => json!({ "type": "array", "items": element.json_schema() }),
+            Self::Bytes
+            | Self::Date
+            | Self::Time
+            | Self::LocalTimestamp
+            | Self::Timestamp
+            | Self::Text(_) => json!({ "type": "string" }),
+        };
+        json!({ "oneOf": [{ "type": "null" }, required] })
+    }
+
     /// Returns the schema of Connect from which its type in Protobuf is generated.
     pub(super) fn protobuf(&self) -> Schema {
         match self {
@@ -158,7 +177,7 @@ impl FieldType {
 
 /// Why a field cannot hold a value.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Misfit {
+pub(crate) enum Misfit {
     #[error("does not fit decimal({precision}, {scale}); cast it to another numeric(p, s)")]
     Digits { precision: usize, scale: i32 },
     #[error("has a NULL, which a list of Protobuf cannot hold; use array_remove")]

@@ -1,5 +1,5 @@
-//! Writes rows in Avro or Protobuf, after the id that their schema has in the registry.
-use super::{EncodeError, field_type::FieldType, subject_by_topic};
+//! Registers the schema of some columns, and writes rows in Avro or Protobuf after its id.
+use super::{EncodeError, field_type::{FieldType, Misfit}, subject_by_topic};
 use crate::{errors::NOT_READY, target::Topic};
 use query::{Column, Error, SqlState, Value};
 use schema::{
@@ -8,7 +8,7 @@ use schema::{
     protobuf::{self, Nulls},
     registry::{Definition, Format, Registry},
 };
-use serde_json::json;
+use serde_json::{Map, json};
 use std::sync::{Arc, OnceLock};
 
 /// The package of all records. Their names are fixed too, so that sinks can share a subject.
@@ -31,7 +31,9 @@ impl RegistryEncoder {
             let message = format!("the format {format} needs the setting ksql.schema.registry.url");
             return Err(Error::new(NOT_READY, message));
         };
-        if let Some(Column { name, .. }) = columns.iter().find(|it| !is_identifier(&it.name)) {
+        if format != Format::Json
+            && let Some(Column { name, .. }) = columns.iter().find(|it| !is_identifier(&it.name))
+        {
             let message = format!("a field of {format} cannot have the name \"{name}\"");
             return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
                 .with_hint("Rename it with AS, to letters, digits and underscores."));
@@ -43,7 +45,8 @@ impl RegistryEncoder {
         let text = match format {
             Format::Protobuf => protobuf_schema(name, &fields)
                 .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?,
-            _ => avro_schema(name, &fields),
+            Format::Json => json_schema(&fields),
+            Format::Avro => avro_schema(NAMESPACE, name, &fields),
         };
 
         Ok(Self {
@@ -54,6 +57,21 @@ impl RegistryEncoder {
             codec: TypedCodec::latest(Arc::clone(registry), format, Mapping::default()),
             id: OnceLock::new(),
         })
+    }
+
+    /// Gives the record another name, if its format is Avro.
+    pub(super) fn with_record_name(mut self, namespace: &str, name: &str) -> Self {
+        if self.definition.format == Format::Avro {
+            let text = avro_schema(namespace, name, &self.fields);
+            self.definition = Definition::new(Format::Avro, text);
+        }
+        self
+    }
+
+    /// Returns why the field with this index cannot hold a value, if it cannot.
+    pub(super) fn misfit(&self, index: usize, value: &Value) -> Option<Misfit> {
+        let (_, field) = &self.fields[index];
+        field.convert(value, self.definition.format).err()
     }
 
     /// Registers the schema at the first call.
@@ -87,12 +105,22 @@ impl RegistryEncoder {
     }
 }
 
-fn avro_schema(name: &str, fields: &[(Column, FieldType)]) -> String {
+fn avro_schema(namespace: &str, name: &str, fields: &[(Column, FieldType)]) -> String {
     let mut members = Vec::new();
     for (column, field) in fields {
         members.push(json!({ "name": column.name, "type": field.avro(), "default": null }));
     }
-    json!({ "type": "record", "name": name, "namespace": NAMESPACE, "fields": members }).to_string()
+    json!({ "type": "record", "name": name, "namespace": namespace, "fields": members }).to_string()
+}
+
+fn json_schema(fields: &[(Column, FieldType)]) -> String {
+    let mut properties = Map::new();
+    for (index, (column, field)) in fields.iter().enumerate() {
+        let mut property = field.json_schema();
+        property["connect.index"] = json!(index);
+        properties.insert(column.name.clone(), property);
+    }
+    json!({ "type": "object", "properties": properties }).to_string()
 }
 
 fn protobuf_schema(name: &str, fields: &[(Column, FieldType)]) -> Result<String, schema::Error> {

@@ -12,7 +12,7 @@ use crate::{
     target::Topic,
 };
 use incremental::ViewPlan;
-use query::{SqlState, Value, Zone};
+use query::{Column, SqlState, Value, Zone};
 use schema::{
     Codec,
     data::{Schema, Value as Datum},
@@ -22,7 +22,8 @@ use schema::{
 use std::{convert::Infallible, sync::Arc};
 
 /// Consumers have classes of this name, which ksqlDB gives its records too.
-const AVRO_RECORD: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
+const AVRO_NAMESPACE: &str = "io.confluent.ksql.avro_schemas";
+const AVRO_RECORD: &str = "KsqlDataSourceSchema";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -34,6 +35,8 @@ pub enum Error {
     Schema(#[from] schema::Error),
     #[error(transparent)]
     Row(#[from] EncodeError),
+    #[error(transparent)]
+    Columns(#[from] query::Error),
 }
 
 pub struct PublicCodec {
@@ -45,7 +48,11 @@ pub struct PublicCodec {
 }
 
 enum ValueWriter {
-    Exact(RowEncoder),
+    Exact {
+        encoder: RowEncoder,
+        /// The columns of the row that may be rounded to fit the format.
+        quotients: Vec<usize>,
+    },
     Rounding(StructWriter),
 }
 
@@ -66,7 +73,12 @@ impl PublicCodec {
 
         let values = if formats.has_exact_values {
             let columns = Vec::from_iter(layout.values.iter().map(|it| it.from.clone()));
-            ValueWriter::Exact(RowEncoder::json_values(&columns))
+            let mut quotients = plan.quotient_columns();
+            quotients.retain(|it| plan.columns()[*it].modifier < 0);
+            ValueWriter::Exact {
+                encoder: exact_encoder(&columns, formats.value_format, side(false))?,
+                quotients,
+            }
         } else {
             let fields = layout.value_fields();
             ValueWriter::Rounding(StructWriter::new(
@@ -87,7 +99,7 @@ impl PublicCodec {
     pub fn register(&self) -> Result<(), Error> {
         self.keys.register()?;
         match &self.values {
-            ValueWriter::Exact(_) => Ok(()),
+            ValueWriter::Exact { encoder, .. } => Ok(encoder.register()?),
             ValueWriter::Rounding(writer) => writer.register(),
         }
     }
@@ -99,36 +111,47 @@ impl PublicCodec {
         self.keys.write(&values.ok_or(Error::UnfitKey)?)
     }
 
-    /// Returns why the record of a row has NULL in the place of a number, if it has. The error quotes
+    /// Returns why the record of a row has NULL in the place of a value, if it has. The error quotes
     /// nothing, because the readers of the views above get it too.
     pub fn misfit(&self, row: &[Value]) -> Option<query::Error> {
-        if matches!(self.values, ValueWriter::Exact(_)) {
-            return None;
-        }
-
-        let column = self.layout.values.iter().find(|it| it.overflows(row))?;
-        let Field { name, kind } = &column.field;
-        let message = format!(
-            "a value of \"{name}\" is too large for {kind}, which is its type in the view's topic; \
-             cast it to a wider numeric(p, s)"
-        );
+        let message = match &self.values {
+            ValueWriter::Exact { encoder, quotients } => {
+                let row = encoder.with_rounded(row, quotients);
+                let mut columns = self.layout.values.iter().enumerate();
+                columns.find_map(|(index, column)| {
+                    let misfit = encoder.misfit(index, column.value(&row))?;
+                    let name = &column.field.name;
+                    Some(format!("in the view's topic, a value of \"{name}\" {misfit}"))
+                })?
+            }
+            ValueWriter::Rounding(_) => {
+                let column = self.layout.values.iter().find(|it| it.overflows(row))?;
+                let Field { name, kind } = &column.field;
+                format!(
+                    "a value of \"{name}\" is too large for {kind}, which is its type in the view's \
+                     topic; cast it to a wider numeric(p, s)"
+                )
+            }
+        };
         Some(query::Error::new(SqlState::DATA_EXCEPTION, message))
     }
 
-    /// Counts the values in `unfit` that Connect's types cannot hold. They are NULL in a topic with
-    /// those types, and ksqlDB's dialect reads them as NULL from an exact one.
+    /// Counts the values in `unfit` that a reader gets as NULL: those that the topic cannot hold,
+    /// and those that are too large for ksqlDB's dialect.
     pub fn value(&self, row: &[Value], unfit: &mut i64) -> Result<Vec<u8>, Error> {
         let writer = match &self.values {
-            ValueWriter::Exact(encoder) => {
-                for column in &self.layout.values {
-                    *unfit += i64::from(column.overflows(row));
-                }
+            ValueWriter::Exact { encoder, quotients } => {
+                static NULL: Value = Value::Null;
+                let row = encoder.with_rounded(row, quotients);
+                let values = self.layout.values.iter().enumerate().map(|(index, column)| {
+                    let value = column.value(&row);
+                    let fits = encoder.misfit(index, value).is_none();
+                    *unfit += i64::from(!fits || column.overflows(&row));
+                    if fits { value } else { &NULL }
+                });
 
                 let mut bytes = Vec::new();
-                encoder.encode(
-                    self.layout.values.iter().map(|it| it.value(row)),
-                    &mut bytes,
-                )?;
+                encoder.encode(values, &mut bytes)?;
                 return Ok(bytes);
             }
             ValueWriter::Rounding(writer) => writer,
@@ -142,6 +165,20 @@ impl PublicCodec {
         }
         writer.write(&values)
     }
+}
+
+fn exact_encoder(
+    columns: &[Column],
+    format: ViewFormat,
+    topic: Topic<'_>,
+) -> Result<RowEncoder, Error> {
+    let format = match format {
+        ViewFormat::Json => return Ok(RowEncoder::json_values(columns)),
+        ViewFormat::JsonSr => Format::Json,
+        ViewFormat::Avro => Format::Avro,
+    };
+    let record = (AVRO_NAMESPACE, AVRO_RECORD);
+    Ok(RowEncoder::registered_values(columns, format, record, topic)?)
 }
 
 /// Writes some fields as one struct of Kafka Connect.
@@ -172,7 +209,7 @@ impl StructWriter {
         }
         let mut schema = structure.build().map_err(schema::Error::from)?;
         if format == Format::Avro {
-            schema = schema.with_name(AVRO_RECORD);
+            schema = schema.with_name(format!("{AVRO_NAMESPACE}.{AVRO_RECORD}"));
         }
 
         Ok(Self::Registered {

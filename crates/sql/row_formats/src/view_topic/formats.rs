@@ -16,7 +16,7 @@ pub enum ViewFormat {
 pub struct ViewFormats {
     pub key_format: ViewFormat,
     pub value_format: ViewFormat,
-    /// Whether the values are the JSON of a sink, which has all digits. Otherwise they have the
+    /// Whether the values are written as by a sink, with all digits. Otherwise they have the
     /// types of Kafka Connect. Release 0.5.0 would ignore this, and write those.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_exact_values: bool,

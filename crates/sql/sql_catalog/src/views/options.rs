@@ -26,7 +26,7 @@ pub struct ViewOptions {
     format: ViewFormat,
     key_format: Option<ViewFormat>,
     value_format: Option<ViewFormat>,
-    /// Whether values in JSON keep all digits. No statement chooses this: a topic that has records
+    /// Whether the values keep all digits. No statement chooses this: a topic that has records
     /// of an earlier release goes on in their form.
     pub allows_exact_values: bool,
     pub skips_errors: bool,
@@ -172,7 +172,7 @@ impl ViewOptions {
         ViewFormats {
             key_format: self.key_format.unwrap_or(self.format),
             value_format,
-            has_exact_values: self.allows_exact_values && value_format == ViewFormat::Json,
+            has_exact_values: self.allows_exact_values,
         }
     }
 }
