@@ -445,6 +445,23 @@ def test_upserts_keep_the_bytes_of_an_unchanged_key(topics, name, columns, key):
     assert latest(topics.output(f"{name}_local")) == []
 
 
+def test_a_filter_of_a_keyed_source_keeps_its_schema(topics):
+    fields = [("city", "string"), ("age", "int")]
+    value = topics.register("members-value", *fields) + avro_bytes(*fields, city="Bern", age=36)
+    topics.create("members", 1)
+    topics.send("members", (b"ada", value))
+    topics.run("CREATE SOURCE members (*, PRIMARY KEY (who)) FROM KAFKA")
+
+    for name, columns, expected in [("adults", "*", value), ("ages", "who, age", None)]:
+        topics.sink(name, f"SELECT {columns} FROM members WHERE age > 17")
+        [record] = topics.output(name)
+        assert record.key() == b"ada"
+        if expected:
+            assert record.value() == expected
+        else:
+            assert json.loads(record.value())["age"] == 36
+
+
 def test_a_sink_warns_if_its_source_changes_a_type_that_it_writes(topics):
     fields = [("id", "int"), ("at", "long")]
     topics.create("visits", 1)

@@ -155,7 +155,8 @@ impl Codec {
         let has_fields = matches!(
             self.format,
             Format::Avro | Format::Protobuf | Format::ProtobufNosr
-        ) && !self.bare && !self.has_postgres_values;
+        ) && !self.bare
+            && !self.has_postgres_values;
         Self {
             objects: has_objects.then(|| Arc::new(Objects::new(&self.columns, wanted, checks))),
             fields: has_fields.then(|| Arc::new(Fields::new(&self.columns, wanted))),

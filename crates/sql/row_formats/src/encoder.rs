@@ -206,7 +206,9 @@ impl RowEncoder {
     /// Registers the schema, if the format has one. Otherwise the first row does. It blocks.
     pub fn register(&self) -> Result<(), EncodeError> {
         match &self.format {
-            FormatEncoder::Registered(encoder) | FormatEncoder::RegisteredJson(_, encoder) => encoder.schema_id().map(drop),
+            FormatEncoder::Registered(encoder) | FormatEncoder::RegisteredJson(_, encoder) => {
+                encoder.schema_id().map(drop)
+            }
             FormatEncoder::Pinned(encoder) => encoder.register(),
             FormatEncoder::Json(_)
             | FormatEncoder::CheckedJson(..)

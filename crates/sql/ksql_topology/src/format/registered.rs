@@ -275,7 +275,9 @@ impl RegistryCodec {
         let Value::Struct(values) = &data.value else {
             return Err(format!("{schema} is not a record with columns").into());
         };
-        let rounded = self.rounds_decimals.then(|| with_nearest_decimals(&schema, values, columns));
+        let rounded = self
+            .rounds_decimals
+            .then(|| with_nearest_decimals(&schema, values, columns));
         let values = rounded.as_deref().unwrap_or(&values[..]);
         let read = |it: &Field| {
             member(&schema, values, it)

@@ -1,5 +1,9 @@
 //! Registers the schema of some columns, and writes rows in Avro or Protobuf after its id.
-use super::{EncodeError, field_type::{FieldType, Misfit}, subject_by_topic};
+use super::{
+    EncodeError,
+    field_type::{FieldType, Misfit},
+    subject_by_topic,
+};
 use crate::{errors::NOT_READY, target::Topic};
 use query::{Column, Error, SqlState, Value};
 use schema::{

@@ -121,7 +121,9 @@ impl PublicCodec {
                 columns.find_map(|(index, column)| {
                     let misfit = encoder.misfit(index, column.value(&row))?;
                     let name = &column.field.name;
-                    Some(format!("in the view's topic, a value of \"{name}\" {misfit}"))
+                    Some(format!(
+                        "in the view's topic, a value of \"{name}\" {misfit}"
+                    ))
                 })?
             }
             ValueWriter::Rounding(_) => {
@@ -143,12 +145,17 @@ impl PublicCodec {
             ValueWriter::Exact { encoder, quotients } => {
                 static NULL: Value = Value::Null;
                 let row = encoder.with_rounded(row, quotients);
-                let values = self.layout.values.iter().enumerate().map(|(index, column)| {
-                    let value = column.value(&row);
-                    let fits = encoder.misfit(index, value).is_none();
-                    *unfit += i64::from(!fits || column.overflows(&row));
-                    if fits { value } else { &NULL }
-                });
+                let values = self
+                    .layout
+                    .values
+                    .iter()
+                    .enumerate()
+                    .map(|(index, column)| {
+                        let value = column.value(&row);
+                        let fits = encoder.misfit(index, value).is_none();
+                        *unfit += i64::from(!fits || column.overflows(&row));
+                        if fits { value } else { &NULL }
+                    });
 
                 let mut bytes = Vec::new();
                 encoder.encode(values, &mut bytes)?;
@@ -178,7 +185,9 @@ fn exact_encoder(
         ViewFormat::Avro => Format::Avro,
     };
     let record = (AVRO_NAMESPACE, AVRO_RECORD);
-    Ok(RowEncoder::registered_values(columns, format, record, topic)?)
+    Ok(RowEncoder::registered_values(
+        columns, format, record, topic,
+    )?)
 }
 
 /// Writes some fields as one struct of Kafka Connect.

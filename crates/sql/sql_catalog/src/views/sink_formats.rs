@@ -148,3 +148,15 @@ pub fn source_of_keys<'a>(plan: &ViewPlan, sources: &'a [ViewSource]) -> Option<
     let of_sink = plan.key_columns().into_iter().map(|it| (it.name, it.kind));
     of_source.eq(of_sink).then_some(&**source)
 }
+
+/// Returns the only source of a sink's upserts, if they have just its columns, and those are all
+/// fields of a registered schema.
+pub fn source_of_rows<'a>(plan: &ViewPlan, sources: &'a [ViewSource]) -> Option<&'a TopicSource> {
+    let source = source_of_keys(plan, sources)?;
+    let has_all_fields = source.warns_of_new_fields && source.generated.is_empty();
+
+    let of_source = source.columns();
+    let of_source = of_source.iter().map(|it| (&it.name, it.kind));
+    let has_same_columns = of_source.eq(plan.columns().iter().map(|it| (&it.name, it.kind)));
+    (source.can_have_reader_schema() && has_all_fields && has_same_columns).then_some(source)
+}

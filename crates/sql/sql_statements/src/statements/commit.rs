@@ -207,7 +207,11 @@ pub fn next_to_define(objects: &Objects) -> Option<Relation> {
 
 /// Whether a view's topic may get the values of a sink. Its consumers keep the form that they know,
 /// and a new view has the earlier one for as long as a rollback is possible.
-fn allows_exact_values(scope: &Scope<'_>, format: ViewFormat, running: Option<&Definition>) -> Result<bool> {
+fn allows_exact_values(
+    scope: &Scope<'_>,
+    format: ViewFormat,
+    running: Option<&Definition>,
+) -> Result<bool> {
     let formats = running.map(|it| it.formats);
     if let Some(formats) = formats.filter(|it| it.value_format == format) {
         return Ok(formats.has_exact_values);
@@ -275,7 +279,8 @@ pub fn define(
         .or(committed.dropped.get(&topic).map(|(view, _)| view));
     let running = stored.and_then(|it| it.definition());
     let format = options.formats().value_format;
-    options.allows_exact_values = options.sink.is_none() && allows_exact_values(scope, format, running)?;
+    options.allows_exact_values =
+        options.sink.is_none() && allows_exact_values(scope, format, running)?;
     let compiled = if view.is_kafka_sink() {
         let sink = NewSink {
             scope,

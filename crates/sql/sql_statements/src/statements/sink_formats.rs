@@ -6,7 +6,8 @@
 //! |---|---|
 //! | whole records pass unchanged, unless the topic has another format | the topic's schema |
 //! | the topic's schema | the format in which its source has the same keys |
-//! | JSON | JSON |
+//! | the schema of a keyed source whose whole rows it writes | JSON |
+//! | JSON | |
 use super::scope::Scope;
 use crate::adhoc::execution::planning::CompiledView;
 use postgres_wire::codes;
@@ -23,7 +24,7 @@ use sql_catalog::{
     },
     views::{
         options::{SchemaChoice, SinkOptions, ViewOptions},
-        sink_formats::source_of_keys,
+        sink_formats::{source_of_keys, source_of_rows},
     },
 };
 use sql_runtime::cluster::sample::sample;
@@ -74,11 +75,30 @@ impl NewSink<'_> {
             if sink.omits_format() {
                 sink.schema = self.schema_of(subject_by_topic(self.topic, false))?;
             }
+            if sink.omits_format() && earlier.is_none() {
+                self.take_schema_of_source(&mut sink, &compiled)?;
+            }
         }
 
         sink.check_use(&compiled.plan)?;
         options.sink = Some(sink);
         Ok(compiled)
+    }
+
+    /// Upserts cannot pass records on, but those of whole rows fit the schema of their source.
+    fn take_schema_of_source(&self, sink: &mut SinkOptions, compiled: &CompiledView) -> Result<()> {
+        let Some(source) = source_of_rows(&compiled.plan, &compiled.sources) else {
+            return Ok(());
+        };
+        if !self.may_pass(&[source])? {
+            return Ok(());
+        }
+
+        sink.schema = self.schema_of(subject_by_topic(&source.topic, false))?;
+        if sink.schema.is_some() && sink.omits_key_format(&compiled.plan) {
+            sink.set_key_format(RecordFormat::Json);
+        }
+        Ok(())
     }
 
     fn choose_key_format(&self, sink: &mut SinkOptions, compiled: &CompiledView) -> Result<()> {
