@@ -71,14 +71,15 @@ impl Editor<'_> {
     pub(super) fn create_sink(&mut self, create: &CreateSink) -> Result<String> {
         let schema = self.schema_for(&create.name);
         let earlier = self.free_name_of_waiting_sink(create, &schema)?;
-        let message = self.put_sink(create, schema)?;
+        let message = self.put_sink(create)?;
         if let Some(earlier) = earlier {
             self.check_takes_over(&earlier)?;
         }
         Ok(message)
     }
 
-    fn put_sink(&mut self, create: &CreateSink, schema: String) -> Result<String> {
+    fn put_sink(&mut self, create: &CreateSink) -> Result<String> {
+        let schema = self.schema_for(&create.name);
         if let Some(sink) = self
             .objects
             .find_sink(&create.name, std::slice::from_ref(&schema))
