@@ -630,3 +630,12 @@ def test_a_views_topic_has_all_digits(topics, form):
     with topics.server.connect() as connection:
         connection.execute("SET 'mainstem.sql.dialect'='ksql'")
         assert connection.execute(rounded).fetchall() == [(True, True, 999)]
+
+
+def test_only_a_key_makes_an_index_unique(topics):
+    topics.run("CREATE TABLE trips (id int PRIMARY KEY, city text)")
+    topics.run("CREATE MATERIALIZED VIEW tours AS SELECT city, count(*) n FROM trips GROUP BY 1")
+
+    assert topics.run("CREATE UNIQUE INDEX ON tours (city)") == ""
+    with pytest.raises(psycopg.NotSupportedError, match=r"cannot keep \(n\) unique"):
+        topics.run("CREATE UNIQUE INDEX ON tours (n)")

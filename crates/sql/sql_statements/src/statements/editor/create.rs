@@ -385,12 +385,40 @@ impl Editor<'_> {
         }
 
         if create.is_unique {
-            let warning = format!("an index on a {} enforces no uniqueness", view.noun());
-            self.scope.client.warn(warning);
+            self.require_unique(&view, &create.columns)?;
         }
         view.notes.indexes.insert(name.name.clone(), index);
         self.objects.put(view);
         Ok(format!("Created the index {name}."))
+    }
+
+    /// An index cannot refuse the rows of a view or a source, so only their key makes it unique.
+    fn require_unique(&self, view: &Relation, columns: &[String]) -> Result<()> {
+        let is_unique = if let Some(source) = view.source() {
+            let all = source.rows.columns();
+            let key = source.rows.key_positions();
+            key.iter().all(|it| columns.contains(&all[*it].name))
+        } else {
+            let plan = self.scope.compile(view)?.0.plan;
+            match plan.key() {
+                Some(key) => key.iter().all(|it| columns.contains(&view.query.columns[*it].name)),
+                // A single row has only a number as its key, and other rows have a hash too.
+                None => plan.key_columns().len() == 1,
+            }
+        };
+        if is_unique {
+            return Ok(());
+        }
+
+        let error = unsupported(format!(
+            "an index cannot keep ({}) unique in the {} {}",
+            columns.join(", "),
+            view.noun(),
+            view.name
+        ));
+        Err(error.with_hint(
+            "Leave out UNIQUE, or name all columns of its key, such as those of GROUP BY.",
+        ))
     }
 
     /// Returns PostgreSQL's name for an index. It has a number if a different index has the name.
