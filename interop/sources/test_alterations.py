@@ -200,8 +200,7 @@ def test_a_schema_is_not_copied_into_what_its_source_takes(source):
     assert_same(
         source.run(f"SELECT * FROM {name}c.{bills}_paid"), source.run(f"SELECT * FROM {bills}.paid")
     )
-    fetch(f"{sql.addresses['connect']}/connectors/{name}_copy-sink/pause", method="PUT")
-    assert "without end" in sql.warnings(f"ALTER SOURCE {name} ADD TABLES IN SCHEMA {name}c")
+    assert "without end" in sql.error(f"ALTER SOURCE {name} ADD TABLES IN SCHEMA {name}c")
 
 
 def test_a_later_table_does_not_keep_a_source_from_being_dropped(pg):

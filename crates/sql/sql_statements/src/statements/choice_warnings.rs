@@ -1,6 +1,6 @@
 //! Says what another choice of a source reveals, and which views it stops.
 use super::{connectors::reach, scope::Scope};
-use query::{Result, quote_identifier};
+use query::{Error, Result, SqlState, quote_identifier};
 use sql_catalog::catalog::{
     connectors::{ManagedConnector, Role},
     relation::Relation,
@@ -17,12 +17,15 @@ use table::source::{
     choice_to_setting,
 };
 
-/// Returns the warnings for giving the source `old` the settings of `new`.
+/// Returns the warnings for giving the source `old` the settings of `new`. It fails if the source
+/// would then capture its own copy.
 pub fn choice_warnings(
     scope: &Scope<'_>,
     old: &ManagedConnector,
     new: &ManagedConnector,
 ) -> Result<Vec<String>> {
+    refuse_loop(scope, old, new)?;
+
     let earlier = choice_of(old)?;
     let choice = choice_of(new)?;
 
@@ -45,28 +48,30 @@ pub fn choice_warnings(
             warnings.extend(reader_warnings(scope, table, is_lost)?);
         }
     }
-    warnings.extend(loop_warning(scope, old, new));
     Ok(warnings)
 }
 
-/// Warns if a source is about to capture what a sink of its own schema writes.
-fn loop_warning(
+/// Fails if a source is about to capture what a sink of its own schema writes.
+fn refuse_loop(
     scope: &Scope<'_>,
     old: &ManagedConnector,
     new: &ManagedConnector,
-) -> Option<String> {
+) -> Result<()> {
     let is_fed = scope.objects().sinks().any(|sink| {
         matches!(&sink.role, Role::SchemaSink { input, .. } if *input == new.schema)
             && feeds_source(&sink.settings, &new.settings)
             && !feeds_source(&sink.settings, &old.settings)
     });
-    is_fed.then(|| {
-        format!(
-            "{} now captures the tables that a sink of its schema writes, without end; drop that \
-             sink, or leave its schema out",
-            new.name
-        )
-    })
+    if !is_fed {
+        return Ok(());
+    }
+
+    let message = format!(
+        "{} would capture the tables that a sink of its schema writes, without end",
+        new.name
+    );
+    Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+        .with_hint("Drop that sink first, or leave its schema out."))
 }
 
 /// Returns a source with another choice in its settings.
