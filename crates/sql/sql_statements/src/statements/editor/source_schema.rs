@@ -27,12 +27,12 @@ impl Editor<'_> {
         let earlier =
             replaced.filter(|it| it.format == source.format && it.can_have_reader_schema());
         match (choice, earlier) {
-            (None, Some(earlier)) => Ok(self.kept_reader_schema(source, earlier)),
+            (None, Some(earlier)) => self.kept_reader_schema(source, earlier),
             // The same file must give the same catalog, whatever the subject has by now.
             (Some(ReaderChoice::Latest), Some(earlier))
                 if client.access.applies_file && earlier.reader_schema.is_some() =>
             {
-                Ok(self.kept_reader_schema(source, earlier))
+                self.kept_reader_schema(source, earlier)
             }
             (Some(choice), _) => {
                 let found = self.registered_reader_schema(source, choice);
@@ -42,7 +42,7 @@ impl Editor<'_> {
                     _ => system_error(error),
                 })
             }
-            (None, None) => Ok(Some(self.latest_reader_schema(source))),
+            (None, None) => self.latest_reader_schema(source).map(Some),
         }
     }
 
@@ -51,30 +51,38 @@ impl Editor<'_> {
         &mut self,
         source: &TopicSource,
         earlier: &TopicSource,
-    ) -> Option<ReaderSchema> {
-        let mut kept = earlier.reader_schema.clone()?;
+    ) -> Result<Option<ReaderSchema>> {
+        let Some(mut kept) = earlier.reader_schema.clone() else {
+            return Ok(None);
+        };
         kept.columns.retain(|name, _| source.has_column(name));
 
         let columns = &source.description.columns;
         if columns.iter().any(|it| !earlier.has_column(&it.name)) {
-            let latest = self.latest_reader_schema(source).columns.into_iter();
+            let latest = self.latest_reader_schema(source)?.columns.into_iter();
             kept.columns
                 .extend(latest.filter(|(name, _)| !earlier.has_column(name)));
         }
-        Some(kept)
+        Ok(Some(kept))
     }
 
-    /// A declaration needs no schema, so an outage must not refuse it.
-    fn latest_reader_schema(&mut self, source: &TopicSource) -> ReaderSchema {
-        self.registered_reader_schema(source, ReaderChoice::Latest)
-            .unwrap_or_else(|error| {
+    /// A source keeps its choice, so an outage must not make it.
+    fn latest_reader_schema(&mut self, source: &TopicSource) -> Result<ReaderSchema> {
+        match self.registered_reader_schema(source, ReaderChoice::Latest) {
+            Ok(latest) => Ok(latest),
+            Err(outage) if outage.is_retriable() => Err(system_error(outage).with_hint(
+                "The source needs the defaults and aliases of its schema. Repeat the statement \
+                 when the registry responds.",
+            )),
+            Err(error) => {
                 self.warnings.push(format!(
                     "the defaults and aliases of {}-value were not looked up: {error}; to use them, \
                      repeat the statement with the option reader_schema = 'latest'",
                     source.topic
                 ));
-                ReaderSchema::default()
-            })
+                Ok(ReaderSchema::default())
+            }
+        }
     }
 
     fn registered_reader_schema(
