@@ -502,13 +502,14 @@ class TestEverydayFiles:
         assert dev.query("TABLE texts") == [("it's;", "it's;", 1)]
         assert Deployment(file.url, tmp_path / "all.sql").run("plan") == []
 
-    def test_a_forgotten_variable_is_named(self, dev: Dev, tmp_path: Path) -> None:
+    def test_a_forgotten_variable_is_refused(self, dev: Dev, tmp_path: Path) -> None:
         path = tmp_path / "region.sql"
         path.write_text("CREATE VIEW public.region AS SELECT '${region}' AS name; -- ${other}")
         plan = [MAINSTEM, "sql", "plan", path, "--url", dev.addresses["sql"], "-o", "json"]
 
-        assert "${region} stays as text" in run(*plan)
-        assert "stays as text" not in run(*plan, "--define", "region=eu")
+        with pytest.raises(CommandError, match=r"variable \$\{region\} has no value"):
+            run(*plan)
+        assert "public.region" in run(*plan, "--define", "region=eu")
 
     def test_what_was_done_at_the_prompt_stays(self, dev: Dev, tmp_path: Path) -> None:
         file = Deployment(

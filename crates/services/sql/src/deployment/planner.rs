@@ -20,7 +20,7 @@ use crate::routing::{Route, Router};
 use ksql::request::script::zone_of;
 use ksql_plan::text;
 use postgres_wire::{DATABASE, SessionState, codes};
-use query::{Error, Result, SqlState, definition::Statement};
+use query::{Error, Result, SqlState, definition::{Change, Statement}};
 use sql_catalog::{
     catalog::{
         deployments::{Deployment, Displaced, Member, Removal},
@@ -219,16 +219,20 @@ impl<'a> Planner<'a> {
         }
 
         let earlier_steps = self.plan.steps.len();
+        let undefined = undefined_variable(piece, &self.client.session.variables);
         match self.route(piece)? {
             Route::Postgres(PostgresStatement::Definition(request)) => match &request.statement {
-                Statement::Change(change) => self.object(&request.text, change)?,
+                Statement::Change(change) => {
+                    refuse_undefined(undefined.as_deref(), change)?;
+                    self.object(&request.text, change)?;
+                }
                 _ => return Err(no_declaration()),
             },
             Route::Ksql(_) => self.ksql(piece)?,
             Route::Postgres(_) | Route::Query(..) => return Err(no_declaration()),
         }
 
-        if let Some(name) = undefined_variable(piece, &self.client.session.variables) {
+        if let Some(name) = undefined {
             self.client.warn(format!(
                 "{}: ${{{name}}} stays as text, because no DEFINE or --define gives it a value",
                 self.place
@@ -360,6 +364,20 @@ impl<'a> Planner<'a> {
 
 pub(super) fn label_of(view: &Relation) -> String {
     format!("{} {}", view.noun(), view.full_name())
+}
+
+/// A forgotten variable would change a result. Only the options of connectors have templates of the
+/// same form, such as `${topic}`.
+fn refuse_undefined(variable: Option<&str>, change: &Change) -> Result<()> {
+    let may_have_templates = matches!(change, Change::CreateSink(_) | Change::CreateDatabaseSource(_));
+    let Some(name) = variable.filter(|_| !may_have_templates) else {
+        return Ok(());
+    };
+
+    let message = format!("the variable ${{{name}}} has no value");
+    Err(Error::new(SqlState::UNDEFINED_OBJECT, message).with_hint(format!(
+        "Give it one with DEFINE or --define. For that text itself, write $${{{name}}}."
+    )))
 }
 
 fn no_declaration() -> Error {
