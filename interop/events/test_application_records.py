@@ -325,6 +325,9 @@ def test_an_outage_of_the_registry_rejects_no_record(dev, start_sql_server):
     send_orders(topics, "unseen", Avro(dev.addresses["registry"]), range(2))
     with pytest.raises(psycopg.Error, match="(?s)schema registry.*Repeat the statement later"):
         topics.run("CREATE SOURCE unseen (customer bigint) FROM KAFKA")
+    topics.create("unused", 1)
+    with pytest.raises(psycopg.Error, match="schema registry"):
+        topics.run("CREATE SOURCE unused (customer bigint) FROM KAFKA (format = 'avro')")
 
     is_back.set()
     assert len(until(lambda: topics.output("welcomed"), ignoring=(psycopg.Error,))) == 2
