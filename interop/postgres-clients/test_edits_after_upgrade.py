@@ -7,14 +7,16 @@ import json
 import os
 from collections.abc import Callable, Iterator
 from decimal import Decimal
+from pathlib import Path
 
 import psycopg
 import pytest
+from doctor import findings
 from psycopg.rows import dict_row
 from subscriber import with_warnings
 
 from suitekit.processes import run, stop
-from suitekit.servers import MAINSTEM, Server, SqlServer, launch_dev, start_postgres, until
+from suitekit.servers import MAINSTEM, Dev, Server, SqlServer, launch_dev, start_postgres, until
 from suitekit.web import fetch
 
 OLD = os.environ["MAINSTEM_OLD_BINARY"]
@@ -36,6 +38,14 @@ class OldCluster:
     def records(self, topic: str) -> list[str]:
         committed = ["-X", "isolation.level=read_committed"]
         return self.command("consume", topic, "-e", "--raw", "-o", "json", *committed).splitlines()
+
+
+class LastingDev(Dev):
+    """`mainstem dev` of either release, with its data in a folder."""
+
+    def __init__(self, binary: str, data: Path) -> None:
+        self.process, self.addresses = launch_dev("--data-dir", data, binary=binary)
+        self.port = int(psycopg.conninfo.conninfo_to_dict(self.addresses["postgres"])["port"])
 
 
 @pytest.fixture(scope="module")
@@ -230,6 +240,52 @@ def test_a_stored_sink_keeps_its_keys_until_the_confirmation(
         assert "md5" in written
         assert written.startswith("ada@example.com|") == has_key
     server.stop()
+
+
+def test_doctor_names_what_the_confirmation_stops(tmp_path: Path) -> None:
+    def log_in(dev: Dev, number: int) -> None:
+        dev.produce("logins", [f'ada@example.com|{{"id": {number}}}'], "-K", "|")
+
+    def keys(dev: Dev) -> list[str]:
+        written = dev.command("consume", "masked", "-o", "beginning", "-e", "-K", "|")
+        return [it.split("|")[0] for it in written.splitlines()]
+
+    def has_note(dev: Dev, name: str, text: str) -> bool:
+        return any(name in it and text in it for it in findings(dev))
+
+    define = (
+        "CREATE OR REPLACE SINK masked FROM (SELECT id, md5(email) FROM logins) "
+        "INTO KAFKA (topic = 'masked'{})"
+    )
+    dev = LastingDev(OLD, tmp_path)
+    dev.command("topic", "create", "logins", "--partitions", 1)
+    dev.query("""CREATE SOURCE logins (email text, id int, at timestamp)
+        FROM KAFKA (key = 'email', key_format = 'text')""")
+    dev.query(define.format(""))
+    dev.query("CREATE MATERIALIZED VIEW shares AS SELECT sum(100 / id) AS n FROM logins")
+    dev.stop()
+
+    dev = LastingDev(MAINSTEM, tmp_path)
+    log_in(dev, 0)
+    dev.query("FLUSH masked")
+    assert keys(dev) == ["ada@example.com"]
+    until(lambda: has_note(dev, "masked", "it stops at its next event"))
+    until(lambda: has_note(dev, "shares", "publishes results that lack its failing rows"))
+    until(lambda: has_note(dev, "logins", "keeps dropping the offset"))
+
+    # The notes end when the server has noticed the confirmation.
+    dev.command("upgrade", "confirm")
+    until(lambda: not has_note(dev, "masked", "it stops at its next event"))
+    log_in(dev, 1)
+    with pytest.raises(psycopg.Error, match="a column that its query leaves out"):
+        dev.query("FLUSH masked")
+    assert keys(dev) == ["ada@example.com"]
+
+    # The event that has stopped it is neither lost nor repeated.
+    dev.query(define.format(", key = 'id', key_format = 'text'"))
+    dev.query("FLUSH masked")
+    assert keys(dev) == ["ada@example.com", "1"]
+    dev.stop()
 
 
 def test_a_view_converts_itself_before_the_confirmation(

@@ -20,7 +20,10 @@ use crate::routing::{Route, Router};
 use ksql::request::script::zone_of;
 use ksql_plan::text;
 use postgres_wire::{DATABASE, SessionState, codes};
-use query::{Error, Result, SqlState, definition::{Change, Statement}};
+use query::{
+    Error, Result, SqlState,
+    definition::{Change, Statement},
+};
 use sql_catalog::{
     catalog::{
         deployments::{Deployment, Displaced, Member, Removal},
@@ -369,15 +372,20 @@ pub(super) fn label_of(view: &Relation) -> String {
 /// A forgotten variable would change a result. Only the options of connectors have templates of the
 /// same form, such as `${topic}`.
 fn refuse_undefined(variable: Option<&str>, change: &Change) -> Result<()> {
-    let may_have_templates = matches!(change, Change::CreateSink(_) | Change::CreateDatabaseSource(_));
+    let may_have_templates = matches!(
+        change,
+        Change::CreateSink(_) | Change::CreateDatabaseSource(_)
+    );
     let Some(name) = variable.filter(|_| !may_have_templates) else {
         return Ok(());
     };
 
     let message = format!("the variable ${{{name}}} has no value");
-    Err(Error::new(SqlState::UNDEFINED_OBJECT, message).with_hint(format!(
-        "Give it one with DEFINE or --define. For that text itself, write $${{{name}}}."
-    )))
+    Err(
+        Error::new(SqlState::UNDEFINED_OBJECT, message).with_hint(format!(
+            "Give it one with DEFINE or --define. For that text itself, write $${{{name}}}."
+        )),
+    )
 }
 
 fn no_declaration() -> Error {

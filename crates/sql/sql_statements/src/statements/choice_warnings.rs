@@ -52,11 +52,7 @@ pub fn choice_warnings(
 }
 
 /// Fails if a source is about to capture what a sink of its own schema writes.
-fn refuse_loop(
-    scope: &Scope<'_>,
-    old: &ManagedConnector,
-    new: &ManagedConnector,
-) -> Result<()> {
+fn refuse_loop(scope: &Scope<'_>, old: &ManagedConnector, new: &ManagedConnector) -> Result<()> {
     let is_fed = scope.objects().sinks().any(|sink| {
         matches!(&sink.role, Role::SchemaSink { input, .. } if *input == new.schema)
             && feeds_source(&sink.settings, &new.settings)

@@ -401,7 +401,9 @@ impl Editor<'_> {
         } else {
             let plan = self.scope.compile(view)?.0.plan;
             match plan.key() {
-                Some(key) => key.iter().all(|it| columns.contains(&view.query.columns[*it].name)),
+                Some(key) => key
+                    .iter()
+                    .all(|it| columns.contains(&view.query.columns[*it].name)),
                 // A single row has only a number as its key, and other rows have a hash too.
                 None => plan.key_columns().len() == 1,
             }
