@@ -422,6 +422,27 @@ def test_no_window_closes_without_a_bad_record(clicks, ms):
     assert [it["sum"] for it in values(clicks.output())] == [5]
 
 
+def test_no_window_closes_without_a_row_that_fails_after_a_join(clicks):
+    def has_gone_on():
+        with suppress(psycopg.Error):
+            return clicks.output()
+
+    query = """SELECT date_trunc('minute', a.at), sum(25 / (a.ms + b.ms))
+        FROM {0} a JOIN {0} b ON a.id = b.id AND b.at BETWEEN a.at AND a.at + INTERVAL '1 second'
+        GROUP BY 1"""
+    clicks.sink(query + CLOSE)
+    for number, ms in enumerate([0, 2]):
+        clicks.send(json.dumps({"id": number, "ms": ms, "at": time_text(0)}), partition=0)
+    clicks.close_windows()
+    with pytest.raises(psycopg.Error, match="after a join or DISTINCT"):
+        clicks.output()
+    assert read(clicks.kafka, f"{clicks.name}_out") == []
+
+    clicks.sink(query + CLOSE, "on_error = 'skip'")
+    until(has_gone_on)
+    assert [it["sum"] for it in values(clicks.output())] == [6]
+
+
 def test_a_key_of_plain_numeric_is_refused_with_advice_that_works(clicks):
     clicks.query("CREATE TABLE {0}_prices (id numeric PRIMARY KEY, price int)")
     clicks.query("INSERT INTO {0}_prices VALUES (1.0, 5), (2, 7)")

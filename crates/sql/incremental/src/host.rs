@@ -89,6 +89,8 @@ pub enum Output {
         message: String,
         /// Its values.
         row: Option<String>,
+        /// Whether a window would close without it.
+        feeds_window: bool,
     },
     /// The number of rows with some error has changed. Each subtask of the last stage counts its own.
     Failure {

@@ -474,6 +474,7 @@ impl Subtask {
         let has_origin = self
             .plan
             .has_origin(self.plan.0.layout.steps[step].inputs[0]);
+        let feeds_window = self.plan.feeds_window(step);
         for mut failure in failures {
             let values = failure.row.get(2).filter(|_| has_origin);
             let origin = values.map(|it| it.items()[0].clone()).unwrap_or_default();
@@ -482,6 +483,7 @@ impl Subtask {
                 origin,
                 message: failure.row[1].as_str().to_owned(),
                 row: failure.row.get(2).map(|it| it.as_str().to_owned()),
+                feeds_window,
             });
         }
     }

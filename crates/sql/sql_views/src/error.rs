@@ -44,6 +44,11 @@ pub(crate) enum Error {
     )]
     FailingRowOfWindow { message: String, record: String },
     #[error(
+        "{0}, after a join or DISTINCT, and a window would lack its row; correct the query, or go \
+         on without such rows by replacing the sink with on_error = 'skip'"
+    )]
+    FailingCombinedRow(String),
+    #[error(
         "the keys of its events would show a column that its query leaves out; replace it with one \
          that has the option key, or that selects that column"
     )]

@@ -140,6 +140,21 @@ impl ViewJob {
         !self.plan.emits() && self.is_upgrade_confirmed.load(Relaxed) && !self.has_chosen_skipping()
     }
 
+    /// A sink of closed windows has no result that it could withhold, and can take no event back.
+    /// It is started again from time to time.
+    pub(crate) fn must_stop_before(&self, records: &BadRecords) -> bool {
+        let may_stop = self
+            .sink()
+            .is_some_and(|it| !it.is_draining && !it.stops_at_bad_record);
+
+        may_stop
+            && self.plan.emits()
+            && self.plan.closes_windows()
+            && self.plan.sources()[records.source].is_append_only
+            && self.is_upgrade_confirmed.load(Relaxed)
+            && !(self.is_skipped)(records)
+    }
+
     /// Returns the failure of a row that its view's topic cannot hold. The row is in the result log
     /// all the same, so that an edit in place can give it another type.
     pub(crate) fn misfit(&self, row: &[Value]) -> Option<Failure> {

@@ -21,7 +21,7 @@ use super::{
     limits::RecordShape,
     origin::{Origin, Place},
     rejections::{FailedStep, RejectedEntry, Rejection},
-    report::Report,
+    report::{BadRecords, Report},
     sink::{InheritedKey, PassedSchema, ProvideSchema, RowWriter, ValueSource, WriteError},
 };
 use bytes::Bytes;
@@ -166,6 +166,25 @@ impl Outbox {
             place: event.as_ref().map(Origin::place),
             row,
         })
+    }
+
+    /// Stops a sink of closed windows before a row that has failed after a join or `DISTINCT`.
+    pub(crate) fn check_window_stays_whole(&self, message: &str) -> Result<()> {
+        // No single record is at fault, so only a choice to skip all later ones covers it.
+        let job = &self.job;
+        let must_stop_at = |source| {
+            job.must_stop_before(&BadRecords {
+                source,
+                partition: 0,
+                last_offset: i64::MAX,
+                count: 1,
+            })
+        };
+
+        if !self.is_silent && !job.is_frozen && (0..job.sources.len()).any(must_stop_at) {
+            return Err(Error::FailingCombinedRow(message.to_owned()));
+        }
+        Ok(())
     }
 
     pub(crate) fn reject_unwritable(

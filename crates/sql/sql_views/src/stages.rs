@@ -436,7 +436,12 @@ impl Sink for StageSink<'_> {
                 origin,
                 message,
                 row,
+                feeds_window,
             } => {
+                if feeds_window {
+                    let outbox = &self.exchange.outbox;
+                    outbox.check_window_stays_whole(&message).map_err(host_error)?;
+                }
                 return self
                     .exchange
                     .outbox

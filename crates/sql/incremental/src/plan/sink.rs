@@ -398,6 +398,19 @@ impl ViewPlan {
         self.emits() && (is_lookup(&step.kind) || (step.is_append_only && is_per_row))
     }
 
+    /// Whether the rows of this step go into a result that waits for its window to close.
+    pub(crate) fn feeds_window(&self, origin: usize) -> bool {
+        let mut has_rows = Vec::<bool>::new();
+        for (number, step) in self.0.layout.steps.iter().enumerate() {
+            let gets_rows = step.inputs.iter().any(|it| has_rows[*it]);
+            if gets_rows && matches!(step.kind, StepKind::Compute(Operation::Close(_))) {
+                return true;
+            }
+            has_rows.push(gets_rows || number == origin);
+        }
+        false
+    }
+
     /// Follows the rows of a source. For an input of a step, `is_goal` ends that way with an answer.
     fn reaches(&self, source: usize, is_goal: impl Fn(&StepKind, usize) -> Option<bool>) -> bool {
         let mut has_rows = Vec::<bool>::new();

@@ -12,7 +12,6 @@ use crate::{
     results::{Failure, bad_records_key, failure_change},
 };
 use query::SqlState;
-use std::sync::atomic::Ordering::Relaxed;
 
 /// Each checkpoint has these keys. Further records are only counted, so no correction ends them.
 const MAX_BAD_KEYS: usize = 1000;
@@ -84,7 +83,7 @@ impl Sources {
             last_offset: place.record.offset,
             count: 1,
         };
-        if fault == Fault::Bad && self.must_stop_before(&records) {
+        if fault == Fault::Bad && self.job.must_stop_before(&records) {
             return Err(Error::IncompleteWindow {
                 topic: self.job.sources[place.source].topic.clone(),
                 partition: place.partition,
@@ -104,22 +103,6 @@ impl Sources {
         bad.insert(id, records);
         self.report_bad_records(place.source, exchange);
         Ok(())
-    }
-
-    /// A sink of closed windows has no result that it could withhold, and can take no event back.
-    /// It is started again from time to time.
-    pub(super) fn must_stop_before(&self, records: &BadRecords) -> bool {
-        let job = &self.job;
-        let may_stop = job
-            .sink()
-            .is_some_and(|it| !it.is_draining && !it.stops_at_bad_record);
-
-        may_stop
-            && job.plan.emits()
-            && job.plan.closes_windows()
-            && job.plan.sources()[records.source].is_append_only
-            && job.is_upgrade_confirmed.load(Relaxed)
-            && !(job.is_skipped)(records)
     }
 
     fn is_skipped(&self, records: &BadRecords) -> bool {

@@ -87,7 +87,7 @@ impl Sources {
             last_offset: place.record.offset,
             count: 1,
         };
-        if !self.must_stop_before(&records) {
+        if !self.job.must_stop_before(&records) {
             return Ok(());
         }
 
