@@ -440,7 +440,9 @@ impl Sink for StageSink<'_> {
             } => {
                 if feeds_window {
                     let outbox = &self.exchange.outbox;
-                    outbox.check_window_stays_whole(&message).map_err(host_error)?;
+                    outbox
+                        .check_window_stays_whole(&message)
+                        .map_err(host_error)?;
                 }
                 return self
                     .exchange
