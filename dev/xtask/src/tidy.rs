@@ -11,6 +11,7 @@ mod links;
 mod lints;
 mod modules;
 mod pins;
+mod releases;
 mod sources;
 mod systems;
 mod targets;
@@ -49,6 +50,7 @@ pub(crate) fn run() -> Result<()> {
             .iter()
             .flat_map(|(path, text)| systems::problems(path, text)),
     );
+    problems.extend(releases::problems(&files));
     problems.extend(modules::problems(&files));
     problems.extend(targets::problems(&files));
     problems.extend(documents::problems(&workspace));
