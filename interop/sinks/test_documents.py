@@ -98,3 +98,27 @@ def test_a_day_just_before_1970_is_found(dev: Dev, name: str) -> None:
 
     fetch(f"{url}/_refresh", method="POST")
     assert json.loads(fetch(f"{url}/{name}_people/_count?q=born:1969-12-25"))["count"] == 1
+
+
+def test_an_index_guesses_no_type_of_a_later_column(dev: Dev, name: str) -> None:
+    url = os.environ["OPENSEARCH_URL"]
+    table = f"{name}_orders"
+    execute(
+        dev,
+        f"CREATE TABLE {table} (id int PRIMARY KEY)",
+        f"INSERT INTO {table} VALUES (1)",
+        f"CREATE SINK {name} FROM {table} INTO OPENSEARCH (url = '{url}')",
+        f"FLUSH {name}",
+        f"ALTER TABLE {table} ADD COLUMN price numeric",
+        f"ALTER TABLE {table} ADD COLUMN paid timestamptz",
+        f"ALTER TABLE {table} ADD COLUMN note text",
+        f"INSERT INTO {table} VALUES (2, 20, '2026-01-31', '2026-01-31')",
+        f"FLUSH {name}",
+        f"INSERT INTO {table} VALUES (3, 19.99, NULL, 'call back')",
+        f"FLUSH {name}",
+    )
+
+    fields = json.loads(fetch(f"{url}/{table}/_mapping"))[table]["mappings"]["properties"]
+    assert [fields[it]["type"] for it in ("price", "paid", "note")] == ["double", "date", "text"]
+    fetch(f"{url}/_refresh", method="POST")
+    assert json.loads(fetch(f"{url}/{table}/_count?q=price:19.99"))["count"] == 1

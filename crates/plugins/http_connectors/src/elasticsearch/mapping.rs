@@ -94,6 +94,54 @@ impl Mapping {
     }
 }
 
+/// Returns the part of `wanted` that an index with the mapping `found` would guess from the first
+/// value, or `None` if there is no such part.
+pub(super) fn undeclared(
+    wanted: &serde_json::Value,
+    found: &serde_json::Value,
+) -> Option<serde_json::Value> {
+    if !guesses_new_fields(found) {
+        return None;
+    }
+
+    let mut properties = serde_json::Map::new();
+    for (name, field) in wanted["properties"].as_object()? {
+        // Without `subobjects: false`, a dot in a name is a step into an object.
+        let known = found["properties"].get(name).unwrap_or_else(|| {
+            name.split('.')
+                .fold(found, |parent, step| &parent["properties"][step])
+        });
+        let missing = if known.is_null() {
+            Some(field.clone())
+        } else {
+            undeclared(field, known)
+        };
+        properties.extend(missing.map(|missing| (name.clone(), missing)));
+    }
+    if properties.is_empty() {
+        return None;
+    }
+
+    let mut missing = json!({"properties": properties});
+    // Without its type, the request would try to make a plain object of it.
+    if found["type"] == "nested" {
+        missing["type"] = "nested".into();
+    }
+    Some(missing)
+}
+
+/// Whether a mapping is that of an object whose owner has made no rule for new fields.
+fn guesses_new_fields(mapping: &serde_json::Value) -> bool {
+    let is_on = |name: &str| {
+        let switch = &mapping[name];
+        switch.is_null() || switch.as_bool() == Some(true) || switch.as_str() == Some("true")
+    };
+    let is_object = matches!(mapping["type"].as_str(), None | Some("object" | "nested"));
+    let templates = mapping["dynamic_templates"].as_array();
+
+    is_object && is_on("dynamic") && is_on("enabled") && templates.is_none_or(Vec::is_empty)
+}
+
 /// Writes milliseconds since 1970, or ISO 8601 if a field of the type `date` would read that number
 /// as a year.
 fn write_time(out: &mut Json<'_>, millis: i64) -> Result<()> {
@@ -108,6 +156,28 @@ fn write_time(out: &mut Json<'_>, millis: i64) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_fields_that_the_index_would_guess_are_declared() {
+        let double = json!({"type": "double"});
+        let wanted = json!({"properties": {"a.b": double, "c": {"properties": {"d": double}}}});
+        let with_c = |c: serde_json::Value| {
+            json!({"properties": {"a": {"properties": {"b": {"type": "float"}}}, "c": c}})
+        };
+        let nested = json!({"properties": {"c": {"type": "nested", "properties": {"d": double}}}});
+
+        for (found, expected) in [
+            (json!({}), Some(wanted.clone())),
+            (json!({"dynamic": "strict"}), None),
+            (json!({"dynamic_templates": [{}]}), None),
+            (with_c(json!({"type": "nested"})), Some(nested)),
+            (with_c(json!({"type": "flattened"})), None),
+            (with_c(json!({"enabled": false})), None),
+            (with_c(json!({"properties": {"d": double}})), None),
+        ] {
+            assert_eq!(undeclared(&wanted, &found), expected, "{found}");
+        }
+    }
 
     #[test]
     fn no_time_looks_like_a_year() {

@@ -21,19 +21,13 @@ impl Successor {
     }
 }
 
-fn mappings(response: &Value) -> impl Iterator<Item = &Value> {
+/// Returns the mapping of each index in a response to `GET _mapping`.
+pub(super) fn mappings(response: &Value) -> impl Iterator<Item = &Value> {
     response
         .as_object()
         .into_iter()
         .flat_map(|indexes| indexes.values())
         .map(|index| &index["mappings"])
-}
-
-/// Whether a response to `GET _mapping` has more than `_meta`.
-pub(super) fn has_mapping(response: &Value) -> bool {
-    mappings(response)
-        .filter_map(Value::as_object)
-        .any(|mapping| mapping.keys().any(|key| key != "_meta"))
 }
 
 pub(super) fn first_topic_id<'a>(response: &'a Value, topic: &str) -> Option<&'a str> {

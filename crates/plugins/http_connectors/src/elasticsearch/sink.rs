@@ -6,6 +6,7 @@ use super::{
     bulk::{self, Outcome},
     document::Layout,
     index::Indexes,
+    mapping::undeclared,
     origin::{self, Successor},
     replacement::IndexWatch,
 };
@@ -27,11 +28,14 @@ use connector_support::service::{
     choice::{self, OnBadRecord},
     endpoint, refusal,
 };
+use schema::data::Schema;
 use std::{collections::HashMap, sync::Arc, time::Instant};
 use web::{Method, Response, StatusCode, Url, percent_encode};
 
 const SERVICE: &str = "the search cluster";
 const MAX_WARNINGS: usize = 10;
+/// Maximum number of schemas that are remembered for an index and a topic.
+const MAX_SCHEMAS: usize = 100;
 
 pub(super) struct Task {
     settings: Settings,
@@ -57,9 +61,16 @@ pub(super) struct Task {
 }
 
 struct Preparation {
-    /// A tombstone has no schema for the mapping.
-    has_mapping: bool,
+    /// The schemas whose fields the mapping has.
+    schemas: Vec<Arc<Schema>>,
     successor: Option<Successor>,
+}
+
+impl Preparation {
+    fn covers(&self, schema: &Arc<Schema>) -> bool {
+        let mut latest_first = self.schemas.iter().rev();
+        latest_first.any(|known| Schema::same(known, schema))
+    }
 }
 
 impl Task {
@@ -202,8 +213,8 @@ impl Task {
         Ok(())
     }
 
-    /// Creates an index if it is missing, and gives it a mapping if neither a template nor a
-    /// document has done that.
+    /// Creates an index if it is missing, and adds the fields of the record's schema that its
+    /// mapping lacks.
     async fn prepare(&mut self, index: &str, record: &SinkRecord) -> Result<Option<Successor>> {
         let name = percent_encode(index);
         let mapping_path = format!("/{name}/_mapping");
@@ -235,12 +246,16 @@ impl Task {
         }
 
         let found = service::body(&found);
-        if let Some(mapping) = mapping.filter(|_| !origin::has_mapping(&found)) {
+        // Behind an alias, a field that one index has would conflict with another type.
+        let missing =
+            mapping.and_then(|wanted| origin::mappings(&found).try_fold(wanted, |rest, known| undeclared(&rest, known)));
+        if let Some(mapping) = missing {
             let response = self
                 .send(Method::PUT, &mapping_path, mapping.to_string())
                 .await?;
             if !response.status.is_success() {
-                return Err(failure(&format!("set the mapping of {index}"), &response));
+                let action = format!("add {mapping} to the mapping of {index}");
+                return Err(failure(&action, &response));
             }
         }
 
@@ -292,11 +307,12 @@ impl Task {
             self.indexes.name(&record.record.topic)?,
             record.at.topic.clone(),
         );
-        let has_value = !record.record.value.value.is_null();
+        let value = &record.record.value;
+        let schema = value.schema.as_ref().filter(|_| !value.value.is_null());
         if let Some(known) = self
             .prepared
             .get(&key)
-            .filter(|known| known.has_mapping || !has_value)
+            .filter(|known| schema.is_none_or(|schema| known.covers(schema)))
         {
             return Ok(self.layout.action(&key.0, record, known.successor.as_ref()));
         }
@@ -309,13 +325,14 @@ impl Task {
         let successor = self.prepare(&key.0, record).await?;
         let action = self.layout.action(&key.0, record, successor.as_ref());
         self.watch.watch(&key.1, &key.0, Instant::now());
-        self.prepared.insert(
-            key,
-            Preparation {
-                has_mapping: has_value,
-                successor,
-            },
-        );
+
+        let earlier = self.prepared.remove(&key);
+        let mut schemas = earlier.map(|known| known.schemas).unwrap_or_default();
+        if schemas.len() == MAX_SCHEMAS {
+            schemas.remove(0);
+        }
+        schemas.extend(schema.cloned());
+        self.prepared.insert(key, Preparation { schemas, successor });
         Ok(action)
     }
 
