@@ -14,7 +14,7 @@ const DATABASE_DIGITS: (i32, i32) = (65, 30);
 /// The types that a target has.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Types {
-    /// Times are text.
+    /// Times are text, and their schemas name their types.
     Json,
     /// Times have milliseconds.
     Bson,
@@ -60,10 +60,12 @@ impl Types {
             (Type::TimestampTz, Self::Columnar) => {
                 Schema::int64().with_name(table_sink::INSTANT_MICROS)
             }
-            (Type::Date, Self::Relational) => debezium_text("time.IsoDate"),
-            (Type::Time, Self::Relational) => debezium_text("time.IsoTime"),
-            (Type::Timestamp, Self::Relational) => debezium_text("time.IsoTimestamp"),
-            (Type::TimestampTz, Self::Relational) => debezium_text("time.ZonedTimestamp"),
+            (Type::Date, Self::Json | Self::Relational) => debezium_text("time.IsoDate"),
+            (Type::Time, Self::Json | Self::Relational) => debezium_text("time.IsoTime"),
+            (Type::Timestamp, Self::Json | Self::Relational) => debezium_text("time.IsoTimestamp"),
+            (Type::TimestampTz, Self::Json | Self::Relational) => {
+                debezium_text("time.ZonedTimestamp")
+            }
             (Type::Interval, Self::Relational) => debezium_text("time.Interval"),
             (Type::Uuid, Self::Relational) => debezium_text("data.Uuid"),
             (Type::Json | Type::Jsonb, Self::Relational) => debezium_text("data.Json"),
@@ -136,7 +138,7 @@ impl Types {
     }
 }
 
-/// Returns a string with the name by which the JDBC sink chooses the type of a new column.
+/// Returns a string with the name by which a sink chooses the type of a new column.
 fn debezium_text(name: &str) -> Schema {
     Schema::string().with_name(format!("io.debezium.{name}"))
 }

@@ -10,6 +10,7 @@
 mod api;
 mod channel;
 mod column;
+mod declaration;
 mod login;
 mod names;
 mod refusals;

@@ -11,11 +11,32 @@ use connect::{
     record::{Header, SinkRecord},
 };
 use connectors::snowflake::{classic_sink, sink};
-use schema::data::{Data, Decimal, Value};
+use schema::data::{Data, Decimal, Schema, Value};
 use serde_json::json;
+use std::sync::Arc;
 
 fn batch(n: i64) -> Vec<SinkRecord> {
     records(n, &[(json!(null), json!({"n": n}))])
+}
+
+/// Returns a record whose fields have these names, schemas and values.
+fn typed(offset: i64, fields: &[(&str, Schema, Value)]) -> Vec<SinkRecord> {
+    let mut schema = Schema::structure();
+    let mut values = Vec::new();
+    for (name, field, value) in fields {
+        schema = schema.field(*name, field.clone());
+        values.push(value.clone());
+    }
+
+    let schema = Arc::new(schema.build().unwrap());
+    let mut batch = batch(offset);
+    batch[0].record.value = Data::new(schema, Value::Struct(values.into()));
+    batch
+}
+
+fn price(unscaled: i128, scale: i32) -> (&'static str, Schema, Value) {
+    let number = Box::new(Decimal::new(unscaled, scale));
+    ("price", Schema::decimal(2), Value::Decimal(number))
 }
 
 async fn settle(task: &mut dyn SinkTask) {
@@ -492,4 +513,41 @@ async fn a_time_that_the_broker_has_set_has_its_own_name() {
     let metadata = server.lock().unwrap().tables["orders"][0]["RECORD_METADATA"].clone();
     assert_eq!(metadata["LogAppendTime"], 1234);
     assert!(metadata.get("CreateTime").is_none(), "{metadata}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn each_column_is_declared_before_its_first_value() {
+    let (server, settings) = snowflake_server::start().await;
+    let day = ("day", Schema::date(), Value::Date(19_844));
+    let note = ("note", Schema::string().optional(), Value::Null);
+
+    let mut task = task(&sink(), &settings).await;
+    for batch in [
+        typed(0, &[price(20, 0)]),
+        typed(1, &[price(1949, 2), day, note]),
+    ] {
+        assert!(task.put(&batch).await.unwrap().rejected.is_empty());
+        settle(&mut *task).await;
+    }
+
+    let server = server.lock().unwrap();
+    let types = ["PRICE", "DAY", "NOTE"].map(|name| server.columns["orders"][name].as_str());
+    assert_eq!(types, ["NUMBER(38,2)", "DATE", "VARCHAR"]);
+    assert_eq!(server.tables["orders"][1]["price"], 19.49);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn a_decimal_that_its_column_would_round_is_a_bad_record() {
+    let (_server, settings) = snowflake_server::start().await;
+    let untyped = records(0, &[(json!(null), json!({"price": 20}))]);
+    let mut first = task(&sink(), &settings).await;
+    first.put(&untyped).await.unwrap();
+    settle(&mut *first).await;
+
+    let batch = [typed(1, &[price(2100, 2)]), typed(2, &[price(1949, 2)])].concat();
+    let mut second = task(&sink(), &settings).await;
+    let reply = second.put(&batch).await.unwrap();
+    assert_rejected(&reply.rejected, &[(1, "19.49 in the field `price`")]);
 }

@@ -1,6 +1,7 @@
 //! A stand-in for Snowflake, after its manual. It commits late, fences by sequencers, and drops
 //! what is not committed when a channel is opened again. Names in its paths are identifiers of SQL,
-//! as Snowflake's own clients write them.
+//! as Snowflake's own clients write them. A column that nobody has declared gets its type from its
+//! first value, and later values are rounded to it.
 
 use super::support::{self, Answer, Call, KEYS};
 use axum::http::StatusCode;
@@ -15,6 +16,8 @@ use std::{
 pub(super) struct Snowflake {
     address: String,
     pub tables: BTreeMap<String, Vec<Value>>,
+    /// The types of each table's columns, by their names.
+    pub columns: BTreeMap<String, BTreeMap<String, String>>,
     pub statements: Vec<String>,
     /// The pipes that the user has created, each with its table.
     pub pipes: BTreeMap<String, String>,
@@ -67,6 +70,29 @@ fn resolve(part: &str) -> String {
         .strip_prefix('"')
         .and_then(|rest| rest.strip_suffix('"'));
     quoted.map_or_else(|| name.to_uppercase(), |name| name.replace(r#""""#, "\""))
+}
+
+/// Adds the columns that a row needs, as schema evolution does, and rounds its numbers to theirs.
+fn infer_and_round(columns: &mut BTreeMap<String, String>, row: &mut Value) {
+    for (name, value) in row.as_object_mut().unwrap() {
+        let inferred = match &*value {
+            Value::Null => continue,
+            Value::Bool(_) => "BOOLEAN",
+            Value::Number(number) if number.is_f64() => "FLOAT",
+            Value::Number(_) => "NUMBER(38,0)",
+            Value::String(_) => "VARCHAR",
+            Value::Array(_) | Value::Object(_) => "VARIANT",
+        };
+        let kind = columns
+            .entry(name.to_uppercase())
+            .or_insert_with(|| inferred.to_owned());
+
+        if let Some(scale) = kind.strip_prefix("NUMBER(38,").filter(|_| value.is_f64()) {
+            let places: usize = scale.trim_end_matches(')').parse().unwrap();
+            let rounded = format!("{:.places$}", value.as_f64().unwrap());
+            *value = serde_json::from_str(&rounded).unwrap();
+        }
+    }
 }
 
 fn error(status: u16, code: &str) -> Answer {
@@ -181,7 +207,27 @@ impl Snowflake {
             return error(422, "does not exist or not authorized");
         }
 
+        let columns = self.columns.entry(table.clone()).or_default();
+        if statement.starts_with("describe table") {
+            let rows = columns
+                .iter()
+                .map(|(name, kind)| json!([name, kind, "COLUMN", "Y"]));
+            return (
+                StatusCode::OK,
+                json!({"data": Value::from_iter(rows)}).to_string(),
+            );
+        }
+
+        if let Some((_, added)) = statement.split_once(" add column ") {
+            for column in added.split(", ") {
+                let parts: Vec<_> = column.split('"').collect();
+                let kind = parts[2].trim().replace("DOUBLE", "FLOAT");
+                columns.entry(parts[1].to_owned()).or_insert(kind);
+            }
+        }
+
         if statement.starts_with("create") {
+            columns.insert("RECORD_METADATA".to_owned(), "VARIANT".to_owned());
             self.tables.entry(table).or_default();
             self.statements.push(statement);
         }
@@ -282,7 +328,11 @@ impl Snowflake {
             });
             is_whole && row["wrong_type"].is_null()
         };
-        let (good, bad): (Vec<_>, Vec<_>) = rows.into_iter().partition(fits);
+        let (mut good, bad): (Vec<_>, Vec<_>) = rows.into_iter().partition(fits);
+        let columns = self.columns.entry(channel.table.clone()).or_default();
+        for row in &mut good {
+            infer_and_round(columns, row);
+        }
         self.tables.get_mut(&channel.table).unwrap().extend(good);
         (channel.committed, channel.errors) = (Some(token), channel.errors + bad.len() as u64);
     }

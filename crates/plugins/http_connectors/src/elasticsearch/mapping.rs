@@ -161,9 +161,7 @@ mod tests {
     fn only_fields_that_the_index_would_guess_are_declared() {
         let double = json!({"type": "double"});
         let wanted = json!({"properties": {"a.b": double, "c": {"properties": {"d": double}}}});
-        let with_c = |c: serde_json::Value| {
-            json!({"properties": {"a": {"properties": {"b": {"type": "float"}}}, "c": c}})
-        };
+        let with_c = |c: serde_json::Value| json!({"properties": {"a": {"properties": {"b": {"type": "float"}}}, "c": c}});
         let nested = json!({"properties": {"c": {"type": "nested", "properties": {"d": double}}}});
 
         for (found, expected) in [

@@ -247,8 +247,9 @@ impl Task {
 
         let found = service::body(&found);
         // Behind an alias, a field that one index has would conflict with another type.
-        let missing =
-            mapping.and_then(|wanted| origin::mappings(&found).try_fold(wanted, |rest, known| undeclared(&rest, known)));
+        let missing = mapping.and_then(|wanted| {
+            origin::mappings(&found).try_fold(wanted, |rest, known| undeclared(&rest, known))
+        });
         if let Some(mapping) = missing {
             let response = self
                 .send(Method::PUT, &mapping_path, mapping.to_string())
@@ -332,7 +333,8 @@ impl Task {
             schemas.remove(0);
         }
         schemas.extend(schema.cloned());
-        self.prepared.insert(key, Preparation { schemas, successor });
+        self.prepared
+            .insert(key, Preparation { schemas, successor });
         Ok(action)
     }
 

@@ -130,15 +130,12 @@ impl Api {
             .map(drop)
     }
 
-    /// Creates a table with these columns of the type `VARIANT`, unless it exists. Snowflake adds
-    /// further columns as rows need them.
+    /// Creates a table with these columns of the type `VARIANT`, unless it exists.
     ///
     /// Also looks for a pipe of the table's name. Rows then go through it, since it can transform
     /// or mask them.
     pub(super) async fn prepare_table(&mut self, table: &str, columns: &[&str]) -> Result<()> {
-        let name = [&self.database, &self.schema, table]
-            .map(names::quote)
-            .join(".");
+        let name = self.qualified(table);
         if self.exists(&format!("pipe {name}")).await? {
             self.own_pipes.insert(table.to_owned());
         } else {
@@ -171,6 +168,40 @@ impl Api {
             &format!("create the table {name}"),
         )
         .map(drop)
+    }
+
+    /// Adds columns, each with its name and its type. Another task may be adding them too.
+    pub(super) async fn add_columns(
+        &self,
+        table: &str,
+        described: &Table,
+        columns: &[(String, String)],
+    ) -> Result<()> {
+        let columns: Vec<_> = columns
+            .iter()
+            .map(|(name, kind)| format!("if not exists {} {kind}", names::quote(name)))
+            .collect();
+        let object = if described.is_iceberg {
+            "iceberg table"
+        } else {
+            "table"
+        };
+        let statement = format!(
+            "alter {object} {} add column {}",
+            self.qualified(table),
+            columns.join(", ")
+        );
+
+        let response = self.execute(&statement).await?;
+        let action = format!("add columns; let the table's owner run `{statement}`");
+        success(&response, &action).map(drop)
+    }
+
+    /// Returns the name of a table with its database and its schema.
+    fn qualified(&self, table: &str) -> String {
+        [&self.database, &self.schema, table]
+            .map(names::quote)
+            .join(".")
     }
 
     /// Returns the columns and the options of a table, as far as the role may see them.

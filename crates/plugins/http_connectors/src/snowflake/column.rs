@@ -1,5 +1,4 @@
-//! Pure: which values a column takes with `snowflake.validation=client_side`, and the form in which
-//! they are sent.
+//! Pure: which values a column takes, and the form in which they are sent.
 
 use base::hex::from_hex;
 use connector_support::service::json;
@@ -73,7 +72,27 @@ impl ColumnType {
         }
     }
 
-    /// Returns `None` if the value does not fit.
+    /// Returns the form in which a value with a schema arrives unchanged. Returns `None` if
+    /// Snowflake would round it, which it does without an error.
+    pub(super) fn fit_exactly(self, value: &Value) -> Option<Form> {
+        match (self, value) {
+            (Self::Number { precision, scale }, Value::Decimal(number)) => {
+                let stored = number.with_scale(scale.try_into().ok()?)?;
+                (stored.precision() <= precision).then_some(Form::Unchanged)
+            }
+            (Self::Text { .. }, Value::Decimal(number)) => {
+                Some(Form::Text(number.to_plain_string()))
+            }
+            // Debezium ends dates and times with a zone, which these types do not have.
+            (Self::Date | Self::Time, Value::String(text)) => {
+                Some(Form::Text(text.as_str().trim_end_matches('Z').to_owned()))
+            }
+            _ => Some(Form::Unchanged),
+        }
+    }
+
+    /// Checks a value as `snowflake.validation=client_side` does. Returns `None` if it does not
+    /// fit.
     pub(super) fn fit(self, view: View<'_>) -> Option<Form> {
         let value = view.value;
         let unchanged_if = |fits: bool| fits.then_some(Form::Unchanged);

@@ -2,6 +2,7 @@
 
 use super::{
     column::{ColumnType, Form},
+    declaration::{self, MAX_PRECISION},
     names,
     table::{BinaryFormat, Table},
 };
@@ -9,13 +10,11 @@ use base::hex::to_hex;
 use client::consumer::TimestampType;
 use connect_api::{Error, Result, config_def::Config, record::SinkRecord};
 use connector_support::service::json::{self, Json};
-use schema::data::{Value, View};
+use schema::data::{Schema, Value, View};
 use std::collections::BTreeMap;
 
 /// Maximum size of the rows in one request.
 pub(super) const MAX_REQUEST_BYTES: usize = 4_000_000;
-/// Maximum number of digits in a `NUMBER`.
-const MAX_PRECISION: usize = 38;
 pub(super) const METADATA: &str = "RECORD_METADATA";
 pub(super) const CONTENT: &str = "RECORD_CONTENT";
 
@@ -133,6 +132,33 @@ impl RowFormat {
         Ok(Some(row + "\n"))
     }
 
+    /// Returns the name and the type of each column that a table lacks for a schema.
+    pub(super) fn missing_columns(&self, schema: &Schema, table: &Table) -> Vec<(String, String)> {
+        let Some(fields) = schema.fields().filter(|_| self.has_columns) else {
+            return Vec::new();
+        };
+
+        let mut missing: Vec<(String, String)> = Vec::new();
+        for field in fields {
+            let name = self.column_name(field.name.as_str());
+            let column_type = declaration::column_type(&field.schema);
+            let is_repeated = missing
+                .iter()
+                .any(|(other, _)| other.to_uppercase() == name);
+            if is_repeated || !table.needs_column(&name, &column_type) {
+                continue;
+            }
+
+            let spelling = if self.normalizes {
+                names::identifier(field.name.as_str())
+            } else {
+                name
+            };
+            missing.push((spelling, column_type));
+        }
+        missing
+    }
+
     fn column_name(&self, field: &str) -> String {
         if self.normalizes {
             names::identifier(field).to_uppercase()
@@ -148,22 +174,17 @@ impl RowFormat {
         name: &str,
         view: View<'_>,
     ) -> Result<()> {
-        let needs_type = self.has_columns && (self.validates || view.value.as_bytes().is_some());
+        let needs_type = self.has_columns
+            && (self.validates || view.schema.is_some() || view.value.as_bytes().is_some());
         let kind = if needs_type {
             table.column_type(&self.column_name(name))
         } else {
             None
         };
-        let form =
-            match kind.filter(|kind| self.validates || matches!(kind, ColumnType::Binary { .. })) {
-                Some(kind) => kind.fit(view).ok_or_else(|| {
-                    Error::new(format!(
-                        "the {} in the field `{name}` does not fit its column, which is {kind}",
-                        view.value.java_class()
-                    ))
-                })?,
-                None => Form::Unchanged,
-            };
+        let form = match kind {
+            Some(kind) => self.fit(kind, name, view)?,
+            None => Form::Unchanged,
+        };
 
         match form {
             Form::Unchanged => return json::write(json, view, &scalar),
@@ -175,6 +196,35 @@ impl RowFormat {
             Form::Bytes(bytes) => json.string(&to_hex(&bytes)),
         }
         Ok(())
+    }
+
+    /// Returns the form in which a field goes into its column, or why it cannot.
+    fn fit(&self, kind: ColumnType, name: &str, view: View<'_>) -> Result<Form> {
+        let exact = match view.schema {
+            Some(_) => kind.fit_exactly(view.value).ok_or_else(|| {
+                Error::new(format!(
+                    "the number {:.100} in the field `{name}` does not fit its column, which is \
+                     {kind}; round it, or replace the column by a wider one and restart the sink",
+                    json::name(view)
+                ))
+            })?,
+            None => Form::Unchanged,
+        };
+        if !self.validates && !matches!(kind, ColumnType::Binary { .. }) {
+            return Ok(exact);
+        }
+
+        let checked = kind.fit(view).ok_or_else(|| {
+            Error::new(format!(
+                "the {} in the field `{name}` does not fit its column, which is {kind}",
+                view.value.java_class()
+            ))
+        })?;
+        Ok(if checked == Form::Unchanged {
+            exact
+        } else {
+            checked
+        })
     }
 }
 

@@ -182,6 +182,30 @@ impl Task {
         Ok(())
     }
 
+    /// Adds the columns that the schemas of these records have, before any row needs them.
+    async fn declare_columns(&mut self, records: &[SinkRecord]) -> Result<()> {
+        let mut previous: Option<&SinkRecord> = None;
+        for record in records {
+            let schema = &record.record.value.schema;
+            let is_repeated = previous
+                .replace(record)
+                .is_some_and(|it| it.at == record.at && it.record.value.schema == *schema);
+            let Some(schema) = schema.as_ref().filter(|_| !is_repeated) else {
+                continue;
+            };
+
+            let name = &self.channels[&record.at].table;
+            let table = &self.known[name];
+            let missing = self.format.missing_columns(schema, table);
+            if !missing.is_empty() {
+                self.api.add_columns(name, table, &missing).await?;
+                let table = self.api.describe_table(name).await?;
+                self.known.insert(name.clone(), table);
+            }
+        }
+        Ok(())
+    }
+
     async fn open_channels(&mut self) -> Result<()> {
         for (at, channel) in self
             .channels
@@ -527,6 +551,7 @@ impl SinkTask for Task {
             back_pressure.map_or(Ok(()), Err)?;
             self.add_channels(records)?;
             self.prepare_tables().await?;
+            self.declare_columns(records).await?;
             self.open_channels().await?;
             self.queue(records)
         })

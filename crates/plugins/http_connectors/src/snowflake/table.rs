@@ -1,6 +1,6 @@
 //! Pure: what Snowflake says about a table, and whether the fields of a row fit its columns.
 
-use super::{column::ColumnType, row::METADATA};
+use super::{column::ColumnType, declaration, row::METADATA};
 use connect_api::{Error, Result};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -15,6 +15,7 @@ pub(super) struct Table {
     pub metadata_fields: Option<Vec<String>>,
     /// Whether Snowflake adds columns and drops `NOT NULL` as rows need it.
     evolves: bool,
+    pub is_iceberg: bool,
     /// Whether refused rows are kept in the error table.
     pub has_error_logging: bool,
     /// How its pipe reads text for a `BINARY` column, if that is known.
@@ -84,6 +85,7 @@ impl Table {
             metadata_fields,
             binary_format: None,
             evolves: flag("enable_schema_evolution") != Some(false),
+            is_iceberg: flag("is_iceberg") == Some(true),
             has_error_logging: flag("error_logging") == Some(true),
         }
     }
@@ -91,6 +93,14 @@ impl Table {
     /// `name` is in upper case.
     pub(super) fn column_type(&self, name: &str) -> Option<ColumnType> {
         self.columns.get(name).map(|column| column.kind)
+    }
+
+    /// Whether the sink must add a column of this type, because Snowflake would otherwise guess
+    /// it. `name` is in upper case.
+    pub(super) fn needs_column(&self, name: &str, column_type: &str) -> bool {
+        // Not every version of Iceberg has that type.
+        let has_type = !self.is_iceberg || column_type != declaration::VARIANT;
+        self.evolves && has_type && !self.columns.is_empty() && !self.columns.contains_key(name)
     }
 
     pub(super) fn has_binary_column(&self) -> bool {

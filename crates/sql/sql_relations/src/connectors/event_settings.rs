@@ -130,6 +130,7 @@ pub fn iceberg_namespace(settings: &Settings) -> Option<&str> {
 /// Whether a column of decimals has one scale in the target.
 pub fn is_columnar(settings: &Settings) -> bool {
     settings.get(VALUES).is_some_and(|it| it == "columnar")
+        || settings.contains_key("snowflake.url.name")
 }
 
 /// Refuses a column that the key of an event would overwrite.
