@@ -117,7 +117,7 @@ def test_a_start_in_another_folder_keeps_the_targets():
     first, second, data = folder(), folder(), folder()
     with started_in(first, data) as dev:
         create_local_sinks(dev)
-        dev.query("CREATE SINK files FROM t INTO FILES (url = './out', interval_ms = 0)")
+        dev.query("CREATE SINK files FROM t INTO FILES (url = 'out', interval_ms = 0)")
         await_status(dev, "files", "following")
         add_row(dev, 1, first)
     with started_in(second, data) as dev:

@@ -171,6 +171,17 @@ fn database_of(url: &str) -> &str {
     url.rsplit_once('@').map_or(url, |(_, rest)| rest)
 }
 
+/// Writes a folder such as `out` as `./out`, because the connector could take it for a host.
+fn marked_if_relative(url: String) -> String {
+    let begins_with_name = url.starts_with(|first: char| first.is_alphanumeric() || first == '_');
+    // A URL has a colon, and so has a reference to a secret.
+    if begins_with_name && !url.contains(':') {
+        format!("./{url}")
+    } else {
+        url
+    }
+}
+
 /// The method for each kind of sink takes its options, and returns the statement that lists them.
 struct Translation {
     options: Options,
@@ -216,7 +227,7 @@ impl Translation {
     }
 
     fn files(&mut self) -> Result<Statement> {
-        let url = self.options.require(&declared::URL)?;
+        let url = marked_if_relative(self.options.require(&declared::URL)?);
         let (scheme, place) = url.split_once("://").unwrap_or_default();
         let (bucket, folder) = place.split_once('/').unwrap_or((place, ""));
         let (class, root_key, root, folder) = match scheme {
