@@ -294,13 +294,8 @@ impl Cluster for MemoryCluster {
     }
 
     fn delete_topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ClusterError>> {
-        let known = self.state().topics.remove(name).is_some();
-        let result = if known {
-            Ok(())
-        } else {
-            Err(ClusterError(format!("topic {name} does not exist")))
-        };
-        Box::pin(async { result })
+        self.state().topics.remove(name);
+        Box::pin(async { Ok(()) })
     }
 
     fn write(&self, record: Insertion) -> BoxFuture<'_, Result<Option<i64>, ClusterError>> {

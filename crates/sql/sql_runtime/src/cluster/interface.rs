@@ -121,7 +121,7 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     /// Creates a topic. It is no error if it exists.
     fn create_topic<'a>(&'a self, topic: &'a NewTopic) -> BoxFuture<'a, Result<(), ClusterError>>;
 
-    /// Deletes a topic.
+    /// Deletes a topic. It is no error if it is gone already.
     fn delete_topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ClusterError>>;
 
     /// Writes a record, and returns its offset when it is safe. `None` if the broker had to be

@@ -204,7 +204,12 @@ impl Cluster for KafkaCluster {
     }
 
     fn delete_topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ClusterError>> {
-        Box::pin(async move { Ok(self.admin.delete_topic(name).await?) })
+        Box::pin(async move {
+            match self.admin.delete_topic(name).await {
+                Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(()),
+                outcome => Ok(outcome?),
+            }
+        })
     }
 
     fn write(&self, record: Insertion) -> BoxFuture<'_, Result<Option<i64>, ClusterError>> {

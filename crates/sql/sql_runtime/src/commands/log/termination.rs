@@ -58,7 +58,6 @@ impl CommandLog {
             Box::pin(self.wait_for_last_commits()).await;
             topics.extend(self.topic.clone());
             for topic in topics {
-                // Two sources may have had it.
                 if let Err(problem) = self.environment.cluster.delete_topic(&topic).await {
                     tracing::warn!("topic {topic} was not deleted: {problem}");
                 }
