@@ -467,7 +467,7 @@ def test_bad_records_are_kept_and_counted(dev, clicks, query):
     clicks.add(50)
     clicks.send("not json", key="k", partition=1)
     clicks.sink(query, "dead_letter_topic = '{0}_dead'")
-    clicks.assert_equal(clicks.output(), query + " WHERE ms > 0")
+    output = clicks.output()
 
     unreadable, failing = sorted(
         clicks.query("SHOW REJECTED ROWS FROM {0}_out"), key=lambda it: it[4]
@@ -495,6 +495,10 @@ def test_bad_records_are_kept_and_counted(dev, clicks, query):
     except CommandError as error:
         report = str(error)
     assert "has rejected 2 rows" in report
+
+    # Unlike the sink, a query fails at the unreadable record until the source skips it.
+    clicks.query("ALTER SOURCE {0} SKIP BAD RECORDS")
+    clicks.assert_equal(output, query + " WHERE ms > 0")
 
 
 @pytest.mark.parametrize("on_error", ["skip", "fail"])

@@ -275,7 +275,7 @@ def test_a_partition_is_idle_after_a_transaction(dev: Dev) -> None:
     dev.query(f"INSERT INTO marks SELECT generate_series(1, 20), '{at(1)}'")
     create(dev, "marked", "TABLE marks", 2)
     dev.query("""CREATE SOURCE commits (ts timestamptz, WATERMARK FOR ts AS ts)
-        FROM KAFKA (topic = marked, idle_timeout = '3 seconds')""")
+        FROM KAFKA (topic = marked, envelope = 'append', idle_timeout = '3 seconds')""")
     create(dev, "committed_minutes", final_minutes("commits"))
 
     dev.query(f"INSERT INTO marks VALUES (0, '{at(60)}')")
@@ -594,7 +594,7 @@ def test_the_topic_of_a_view_can_have_a_watermark(dev: Dev, declare: Declare) ->
         create(dev, "rehashed", final_minutes("hashed"))
 
     dev.query("""CREATE SOURCE hashes (ts timestamptz, WATERMARK FOR ts AS ts)
-        FROM KAFKA (topic = 'hashed', timestamp_unit = 'milliseconds')""")
+        FROM KAFKA (topic = 'hashed', envelope = 'append')""")
     create(dev, "rehashed", final_minutes("hashes"))
     until_matches(lambda: sorted(dev.query("TABLE rehashed")), [(at(60), 60), (at(120), 60)])
 
@@ -788,9 +788,11 @@ def test_a_number_is_a_time_with_a_unit(dev: Dev, unit: str, factor: int) -> Non
         FROM KAFKA (timestamp_unit = '{unit}')"""
     )
 
-    rows, warnings = with_warnings(dev, f"TABLE {unit}")
-    assert sorted(rows) == [(at(it),) for it in [0, 0.25, 1, 60]]
-    assert "check timestamp_unit" in warnings
+    with pytest.raises(psycopg.DataError, match="check timestamp_unit"):
+        dev.query(f"TABLE {unit}")
+
+    dev.query(f"ALTER SOURCE {unit} SKIP BAD RECORDS")
+    assert sorted(dev.query(f"TABLE {unit}")) == [(at(it),) for it in [0, 0.25, 1, 60]]
     assert f"timestamp_unit = '{unit}'" in dev.query(f"SHOW CREATE SOURCE {unit}")[0][0]
     create(dev, f"from_{unit}", final_minutes(unit))
     assert flushed(dev, f"from_{unit}") == [(at(60), 3)]
