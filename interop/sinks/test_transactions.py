@@ -1,4 +1,4 @@
-"""A database gets the changes of all tables in one transaction, and no table waits for another."""
+"""A database gets the changes of all tables in one transaction, and never only some of them."""
 
 import random
 import subprocess
@@ -58,6 +58,10 @@ def change(dev, name, tables, value):
 
 def await_value(target, table, value):
     until_matches(lambda: [int(row["n"]) for row in target.read(table)], [value])
+
+
+def values(target, tables):
+    return [int(row["n"]) for table in tables for row in target.read(table)]
 
 
 def messages(dev, name):
@@ -123,6 +127,12 @@ def test_a_reader_never_sees_half_a_transfer(dev, origin, target, name, dice):
         await_progress()
         assert set(results(dev, name).values()) == {"equal"}
         origin.query(f"ALTER TABLE {last} ADD added int DEFAULT 7")
+        await_progress()
+
+        # All rows of these tables are written again.
+        origin.query(f"ALTER TABLE {last} ALTER added TYPE text")
+        await_progress()
+        dev.query(f"REFRESH SINK {name} TABLE {first}")
         await_progress()
 
         # It takes several transactions in Kafka, and several batches in the target.
@@ -210,76 +220,83 @@ def test_a_distant_table_is_checked_in_few_round_trips(dev, target, name):
     ],
     indirect=["target"],
 )
-def test_a_locked_table_steps_aside(dev, target, name, statement, lock):
+def test_all_tables_wait_for_a_lock(dev, target, name, statement, lock):
     locked, free = deliver(dev, name, target.into)
     with ThreadPoolExecutor() as pool:
         with holding(target, statement.format(locked)):
-            for value in [1, 2]:
-                change(dev, name, [locked, free], value)
-                await_value(target, free, value)
+            change(dev, name, [locked, free], 1)
             flushed = pool.submit(dev.query, f"FLUSH {name}")
 
             until("the lock in the status", lambda: lock in messages(dev, name)[locked])
-            assert f"`{locked}` has stepped aside" in messages(dev, name)[locked]
-            assert messages(dev, name)[free] == ""
+            await_status(dev, name, f"waits for the table `{locked}`")
+            assert values(target, [free]) == [0]
             assert not flushed.done()
         flushed.result()
 
-    assert [int(row["n"]) for row in target.read(locked)] == [2]
-    assert messages(dev, name)[locked] == ""
+    assert values(target, [locked, free]) == [1, 1]
+    assert set(messages(dev, name).values()) == {""}
 
 
-def test_a_refused_row_stops_only_its_table(dev, target, name):
+def test_all_tables_wait_for_a_refused_row(dev, target, name):
     target.query(f"CREATE TABLE {name}_1 (id int PRIMARY KEY, n int CHECK (n < 5))")
-    before, strict, after = tables = deliver(dev, name, target.into, 3)
+    before, strict, _ = tables = deliver(dev, name, target.into, 3)
 
     change(dev, name, tables, 5)
-    await_value(target, before, 5)
-    await_value(target, after, 5)
     await_status(dev, name, "stopped")
-    assert [table for table in tables if messages(dev, name)[table]] == [strict]
+    assert f"waits for the table `{strict}`" in results(dev, name)[before]
+    assert values(target, tables) == [0, 0, 0]
+
+    # The next task knows that too, although it cannot even open the table.
+    target.query(f"ALTER TABLE {strict} RENAME COLUMN id TO code")
+    kill(dev.process)
+    dev.start()
+    await_status(dev, name, "has no column id")
+    await_status(dev, name, f"waits for the table `{strict}`")
+    assert values(target, tables) == [0, 0, 0]
 
     change(dev, name, tables, 4)
+    target.query(f"ALTER TABLE {strict} RENAME COLUMN code TO id")
     assert set(results(dev, name).values()) == {"equal"}
 
 
 @only_postgres
-def test_a_refused_commit_stops_only_its_table(dev, target, name):
+def test_all_tables_wait_for_a_refused_commit(dev, target, name):
     unique = "UNIQUE DEFERRABLE INITIALLY DEFERRED"
     target.query(f"CREATE TABLE {name}_0 (id int PRIMARY KEY, n int {unique})")
     strict, other = deliver(dev, name, target.into)
 
     dev.query(f"INSERT INTO {name}.{strict} VALUES (2, 0); UPDATE {name}.{other} SET n = 1")
-    await_value(target, other, 1)
     until("the error", lambda: "duplicate key" in messages(dev, name)[strict])
+    assert values(target, [other]) == [0]
 
 
 @only_postgres
-def test_a_copy_goes_beside_the_other_tables(dev, target, name):
-    [small] = deliver(dev, name, target.into, 1)
+def test_a_first_copy_goes_beside_the_other_tables(dev, target, name):
+    small = f"{name}_small"
     slow = f"{name}_slow"
     target.query(
-        f"CREATE TABLE {name}_gate (); CREATE TABLE {slow} (id int PRIMARY KEY);"
-        f"CREATE FUNCTION {slow}() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN "
-        f"WHILE NOT EXISTS (TABLE {name}_gate) LOOP PERFORM pg_sleep(0.1); END LOOP; RETURN NEW; END';"
-        f"CREATE TRIGGER gate BEFORE INSERT ON {slow} FOR EACH ROW EXECUTE FUNCTION {slow}()"
+        f"CREATE TABLE {name}_gate (); CREATE FUNCTION {slow}() RETURNS bool LANGUAGE plpgsql AS "
+        f"'BEGIN WHILE NOT EXISTS (TABLE {name}_gate) LOOP PERFORM pg_sleep(0.1); END LOOP; "
+        f"RETURN true; END'; CREATE TABLE {slow} (id int PRIMARY KEY CHECK ({slow}()))"
     )
-    dev.query(
-        f"CREATE TABLE {name}.{slow} (id int PRIMARY KEY); INSERT INTO {name}.{slow} VALUES (1)"
+    execute(
+        dev,
+        f"CREATE SCHEMA {name}",
+        f"CREATE TABLE {name}.{small} (id int PRIMARY KEY, n int)",
+        f"CREATE TABLE {name}.{slow} (id int PRIMARY KEY)",
+        f"INSERT INTO {name}.{small} VALUES (1, 0); INSERT INTO {name}.{slow} VALUES (1)",
+        f"CREATE SINK {name} FROM SCHEMA {name} INTO {target.into}",
+        f"CHECK SINK {name} TABLE {small}",
     )
-    dev.query(f"SELECT * FROM {name}.{slow}")
-    with ThreadPoolExecutor() as pool:
-        refreshed = pool.submit(dev.query, f"REFRESH SINK {name} TABLE {slow}")
-        until(
-            "the copy",
-            lambda: target.query("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"),
-        )
+    until(
+        "the copy",
+        lambda: target.query("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"),
+    )
 
-        change(dev, name, [small], 1)
-        await_value(target, small, 1)
-        assert dev.query(f"CHECK SINK {name} TABLE {small}")[0][1] == "equal"
-        target.query(f"INSERT INTO {name}_gate DEFAULT VALUES")
-        refreshed.result()
+    change(dev, name, [small], 1)
+    await_value(target, small, 1)
+    assert dev.query(f"CHECK SINK {name} TABLE {small}")[0][1] == "equal"
+    target.query(f"INSERT INTO {name}_gate DEFAULT VALUES")
     assert set(results(dev, name).values()) == {"equal"}
 
 
@@ -299,11 +316,11 @@ def test_one_connection_is_enough(dev, target, name):
 def test_tables_go_on_together_after_an_outage(dev, target, name):
     target.query(f"CREATE ROLE {name} LOGIN SUPERUSER")
     tables = deliver(dev, name, target.into.replace("ada@", f"{name}@"), 12)
-    values = " UNION ".join(f"SELECT n FROM {table}" for table in tables)
+    union = " UNION ".join(f"SELECT n FROM {table}" for table in tables)
     sessions = f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{name}'"
 
     counts = set()
-    with repeating(lambda: counts.add(len(target.query(values)))):
+    with repeating(lambda: counts.add(len(target.query(union)))):
         for value in [1, 2]:
             with repeating(lambda: target.query(sessions), pause_s=0):
                 change(dev, name, tables, value)

@@ -54,8 +54,8 @@ impl Error {
         }
     }
 
-    /// A [retriable](Error::retriable) error of one table of a sink, such as a lock. The other tables
-    /// go on without it, which they do not during an outage.
+    /// A [retriable](Error::retriable) error of one table of a sink, such as a lock. `FLUSH` waits
+    /// until it is gone, which it does not during an outage.
     #[cold]
     #[inline(never)]
     pub fn blocked(message: impl Into<String>) -> Self {

@@ -29,7 +29,7 @@ use connect_api::{
     managed::{Requests, TableAction, TableComparison, TableRequest},
     table_sink::TableTarget,
 };
-use delivery::{Delivery, Standing};
+use delivery::Delivery;
 use inputs::Inputs;
 use record_target::RecordTarget;
 use session::Session;
@@ -188,17 +188,11 @@ impl TableSink {
             }
         }
 
-        // The first tables may have followed under an earlier task. Later ones need a copy.
-        let standing = if earlier.is_empty() {
-            Standing::Opening
-        } else {
-            Standing::Aside
-        };
         for (name, relation) in &self.listed {
             if earlier.get(name) != Some(relation) {
                 self.session.add_table(relation);
                 self.deliveries
-                    .insert(name.clone(), Delivery::new(relation.clone(), standing));
+                    .insert(name.clone(), Delivery::new(relation.clone()));
             }
         }
         Ok(())

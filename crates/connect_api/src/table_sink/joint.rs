@@ -3,15 +3,28 @@
 //! The worker then brings all tables that follow to one moment in each transaction, so readers see
 //! the original's transactions whole. It opens, copies and reads tables back beside that, each
 //! through a [`sibling`](JointTarget::sibling). No two of them write one table at the same time.
+//!
+//! A copy that replaces earlier rows is *staged*: readers get it with the next transaction, beside
+//! the changes of the other tables.
 
 use super::{RowOperation, TableLayout, TableTarget, TextRow};
 use crate::{Error, connector::Step};
+use std::collections::BTreeSet;
 
 /// A target with transactions. Its [`read_back`](TableTarget::read_back) needs no `open`, and has
 /// fixed the state that it reads when it sends its first page.
 pub trait JointTarget: TableTarget {
     /// Returns another way to the same target, which can be used at the same time.
     fn sibling(&self) -> Box<dyn JointTarget>;
+
+    /// Returns the names of the tables whose first copy this [owner](TableLayout::owner) has
+    /// completed.
+    fn copied_tables<'a>(&'a mut self, owner: &'a str)
+    -> Step<'a, Result<BTreeSet<String>, Error>>;
+
+    /// Follows the last write of a copy. Returns `true` if its rows now wait for a transaction.
+    /// Otherwise the round ends with its own [`commit`](TableTarget::commit).
+    fn stage<'a>(&'a mut self, table: &'a TableLayout) -> Step<'a, Result<bool, Error>>;
 
     /// Begins a transaction, if these tables are still as `open` or the last commit has left them.
     fn begin<'a>(
@@ -43,8 +56,9 @@ pub trait TargetTransaction: Send {
 pub struct JointTable<'a> {
     /// What it was opened with.
     pub layout: &'a TableLayout,
-    /// The bookmark that the target must have.
-    pub stored: &'a str,
+    /// The bookmark that the target must have. Without one, the transaction begins by replacing
+    /// the table's rows with the staged ones.
+    pub stored: Option<&'a str>,
     /// The bookmark after the commit. Without one, the table is only looked at.
     pub next: Option<&'a str>,
 }
@@ -54,7 +68,7 @@ pub struct JointTable<'a> {
 pub enum Setback {
     /// These tables must be opened again.
     Outdated(Vec<String>),
-    /// This table is to blame, and the others can go on without it.
+    /// This table is to blame.
     Table(String, Error),
     /// No single table is known to be the cause. After an outage, the commit may have happened.
     Target(Error),

@@ -86,6 +86,18 @@ impl Backlog {
         Ok(known_until_ms.max(written_ms))
     }
 
+    /// Whether the target has the rows of a copy, and shows them with the next transaction.
+    pub(super) fn is_staged(&self) -> bool {
+        self.stored.is_none() && self.copy.is_none()
+    }
+
+    /// From now on, the feed has the changes that follow the staged rows.
+    pub(super) fn mark_staged(&mut self) {
+        self.feed.mark_delivered();
+        self.stored = None;
+        self.copy = None;
+    }
+
     pub(super) fn needs_commit(&self) -> bool {
         self.copy.is_some()
             || self.feed.pending_since_ms().is_some()
@@ -185,8 +197,9 @@ impl Backlog {
         Ok(page)
     }
 
-    /// `rows` is how many the table has at this moment, if its journal says so.
-    pub(super) async fn deliver(
+    /// Sends all that the target lacks. `rows` is how many the table has at this moment, if its
+    /// journal says so.
+    pub(super) async fn send_all(
         &mut self,
         session: &Session,
         target: &mut dyn TableTarget,
@@ -213,10 +226,19 @@ impl Backlog {
         if self.copy.is_some() && rows.is_some_and(|rows| rows != sent) {
             return Err(read_error(Loss::Shortened(input.log.name.clone()).into()));
         }
+        Ok(())
+    }
 
+    /// Ends a round whose rows were sent.
+    pub(super) async fn commit(
+        &mut self,
+        session: &Session,
+        target: &mut dyn TableTarget,
+        input: &Input,
+    ) -> Result<()> {
         let bookmark = self.next_bookmark(now_ms());
         let began = Instant::now();
-        // Swapping a large copy takes as long as it takes.
+        // Committing a large copy takes as long as it takes.
         let limit = session.stall.filter(|_| self.copy.is_none());
         let committed =
             Context::within(limit, "the commit", target.commit(&input.layout, &bookmark)).await;

@@ -8,12 +8,12 @@ use super::{
     comparison::Snapshot,
     inputs::{Input, Inputs},
     session::{Session, one_line, read_error},
-    transaction::{self, Part},
+    transaction::Part,
 };
 use crate::{Error, Result, runtime::task::Context};
 use connect_api::{
     managed::{TableAction, TableComparison, TablePhase},
-    table_sink::{CopyReason, JointTarget, Setback, TableTarget},
+    table_sink::{CopyReason, JointTarget, TableTarget},
 };
 use host::clock::now_ms;
 use std::{
@@ -30,6 +30,8 @@ use tokio::time::sleep;
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);
 pub(super) const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// The same after a lock, which usually ends soon.
+const MAX_LOCK_BACKOFF: Duration = Duration::from_secs(4);
 /// How long a request waits for a view to end its epoch, and how often it looks.
 pub(super) const EPOCH_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const EPOCH_BACKOFF: Duration = Duration::from_millis(100);
@@ -48,7 +50,7 @@ pub(super) struct Delivery {
     pub last_round: Option<Instant>,
     /// Whether the last look has found nothing to deliver.
     pub is_caught_up: bool,
-    /// How often it has failed since its last transaction, while other tables were well.
+    /// How often the target has found it outdated since its last transaction.
     pub setbacks: u32,
     input: Option<Arc<Input>>,
     backlog: Option<Backlog>,
@@ -62,11 +64,13 @@ pub(super) struct Delivery {
 /// Whether a table takes part in the transactions of the others, if the target has those.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Standing {
-    /// They wait until it knows its bookmark.
+    /// It is not known yet whether the target has a copy of it.
+    New,
+    /// It must find its bookmark.
     Opening,
+    /// It must send all its rows.
+    Copying,
     Joined,
-    /// They go on without it.
-    Aside,
 }
 
 /// Where a round ends.
@@ -91,10 +95,10 @@ enum Retry {
 }
 
 impl Delivery {
-    pub(super) fn new(relation: Relation, standing: Standing) -> Self {
+    pub(super) fn new(relation: Relation) -> Self {
         Self {
             relation,
-            standing,
+            standing: Standing::New,
             last_round: None,
             is_caught_up: false,
             setbacks: 0,
@@ -127,6 +131,21 @@ impl Delivery {
         self.backlog.as_ref().is_none_or(|it| it.copy.is_some())
     }
 
+    pub(super) fn is_staged(&self) -> bool {
+        self.backlog.as_ref().is_some_and(Backlog::is_staged)
+    }
+
+    /// Gives up on the staged rows, if it has any, so that it is copied again.
+    pub(super) fn discard_staged(&mut self) {
+        self.backlog.take_if(|it| it.is_staged());
+    }
+
+    /// Whether it has failed, and has waited long enough since.
+    pub(super) fn is_retry_due(&self) -> bool {
+        let idle_time = self.last_round.map_or(Duration::MAX, |at| at.elapsed());
+        matches!(self.retry, Some(Retry::After(backoff)) if idle_time >= backoff)
+    }
+
     /// Returns the end of the moment that the target has, if a round has confirmed that.
     pub(super) fn settled_at(&self) -> Option<i64> {
         self.backlog.as_ref()?.settled_at
@@ -149,10 +168,9 @@ impl Delivery {
         self.last_round = None;
     }
 
-    pub(super) fn step_aside(&mut self, session: &Session) {
-        self.standing = Standing::Aside;
+    pub(super) fn request_copy(&mut self) {
+        self.standing = Standing::Copying;
         self.last_round = None;
-        session.update(&self.relation.name, |it| it.is_aside = true);
     }
 
     pub(super) fn request_refresh(&mut self, session: &Session) {
@@ -232,10 +250,8 @@ impl Delivery {
     }
 
     pub(super) async fn is_due(&mut self, session: &Session, inputs: &mut Inputs) -> Result<bool> {
-        let idle_time = self.last_round.map_or(Duration::MAX, |at| at.elapsed());
         let (input, backlog) = match (self.retry, &self.input, &self.backlog) {
-            (Some(Retry::OnRequest), ..) => return Ok(false),
-            (Some(Retry::After(backoff)), ..) => return Ok(idle_time >= backoff),
+            (Some(_), ..) => return Ok(self.is_retry_due()),
             (None, Some(input), Some(backlog)) => (input, backlog),
             _ => return Ok(true),
         };
@@ -286,8 +302,9 @@ impl Delivery {
         Ok(true)
     }
 
-    /// Does the same for a table that stands aside. Unless it is copied, it needs one transaction.
-    pub(super) async fn catch_up(
+    /// Does the same for a table that needs a copy. If that replaces earlier rows, it is only
+    /// staged, because readers must get it together with the changes of the other tables.
+    pub(super) async fn copy(
         &mut self,
         session: &Session,
         target: &mut dyn JointTarget,
@@ -297,16 +314,18 @@ impl Delivery {
         if !self.read(session, aim).await? {
             return Ok(false);
         }
+        let Some(backlog) = self.backlog.as_mut().filter(|it| it.copy.is_some()) else {
+            return Ok(true);
+        };
 
-        if self.needs_copy() {
-            Box::pin(self.deliver(session, target, aim)).await?;
-        } else {
-            let committed = Box::pin(transaction::commit(session, target, &mut [self])).await;
-            committed.map_err(|setback| match setback {
-                Setback::Outdated(_) => Error::blocked("the table has changed in the target"),
-                Setback::Table(_, error) | Setback::Target(error) => error,
-            })?;
+        Box::pin(backlog.send_all(session, target, &aim.input, aim.rows())).await?;
+        if target.stage(&aim.input.layout).await? {
+            backlog.mark_staged();
+            self.is_refresh_requested = false;
+            return Ok(true);
         }
+
+        Box::pin(self.commit(session, target, aim)).await?;
         self.finish(session, target, aim);
         Ok(true)
     }
@@ -340,6 +359,7 @@ impl Delivery {
         let opened = target.open(&input.layout);
         let stored = Context::within(session.stall, "opening the table", opened).await?;
 
+        self.discard_staged();
         let mut backlog = match self.backlog.take().filter(|it| it.stored == stored) {
             Some(known) => known,
             None => {
@@ -393,9 +413,24 @@ impl Delivery {
             return Ok(());
         }
 
-        let delivered = Box::pin(backlog.deliver(session, target, &aim.input, aim.rows())).await;
+        Box::pin(backlog.send_all(session, target, &aim.input, aim.rows())).await?;
+        Box::pin(self.commit(session, target, aim)).await
+    }
+
+    async fn commit(
+        &mut self,
+        session: &Session,
+        target: &mut dyn TableTarget,
+        aim: &Aim,
+    ) -> Result<()> {
+        let backlog = self
+            .backlog
+            .as_mut()
+            .expect("a round reads before it commits");
+        let committed = backlog.commit(session, target, &aim.input).await;
         self.known_until_ms = self.known_until_ms.max(Some(now_ms()));
-        delivered?;
+        committed?;
+
         self.last_commit = Some(Instant::now());
         self.is_refresh_requested = false;
         Ok(())
@@ -425,7 +460,6 @@ impl Delivery {
 
         session.update(&self.relation.name, |progress| {
             progress.behind_since_ms = None;
-            progress.is_aside = false;
             progress.status.rows = aim.rows();
             progress.status.warnings = warnings;
         });
@@ -444,6 +478,9 @@ impl Delivery {
         self.is_caught_up &= error.is_none();
         self.retry = error.map(|error| match self.retry {
             _ if !error.allows_restart() => Retry::OnRequest,
+            Some(Retry::After(backoff)) if error.is_blocked() => {
+                Retry::After((2 * backoff).min(MAX_LOCK_BACKOFF))
+            }
             Some(Retry::After(backoff)) => Retry::After((2 * backoff).min(MAX_BACKOFF)),
             _ => Retry::After(MIN_BACKOFF),
         });
@@ -467,7 +504,7 @@ impl Delivery {
         session.update(name, |progress| {
             progress.status.phase = match &self.backlog {
                 _ if reason.is_some() => TablePhase::Stopped,
-                Some(Backlog { copy: None, .. }) => TablePhase::Following,
+                Some(it) if it.copy.is_none() && !it.is_staged() => TablePhase::Following,
                 _ => TablePhase::Copying,
             };
             progress.status.error = reason;

@@ -200,6 +200,26 @@ impl Inputs {
         }
     }
 
+    /// Returns a table at the moment of this pass, if its journal has been read.
+    pub(super) fn known_state(&self, relation: &Relation) -> Option<&TableState> {
+        let Origin::Table { journal, id } = &relation.origin else {
+            return None;
+        };
+        self.journals.get(journal)?.moment().tables.get(id)
+    }
+
+    pub(super) fn owner(&self) -> &str {
+        &self.owner
+    }
+
+    /// Returns the name of a relation's layout, also if the relation has a lasting error.
+    pub(super) async fn find_name_in_target(&mut self, relation: &Relation) -> Result<String> {
+        match self.state(relation).await {
+            Err(error) if error.is_retriable() => Err(error),
+            _ => Ok(self.name_in_target(relation)),
+        }
+    }
+
     /// Returns the columns that belong to the last [`Inputs::state`], if the owner may read them.
     pub(super) fn describe(&self, relation: &Relation) -> Result<Input> {
         self.require_reader(relation)?;
@@ -271,9 +291,10 @@ impl Inputs {
     fn name_in_target(&self, relation: &Relation) -> String {
         let original = match &relation.origin {
             _ if !self.keeps_schemas => return relation.name.clone(),
-            Origin::Table { journal, .. } => {
-                self.journals[journal].name_in_other_schema(&relation.name)
-            }
+            Origin::Table { journal, .. } => self
+                .journals
+                .get(journal)
+                .and_then(|it| it.name_in_other_schema(&relation.name)),
             Origin::View { .. } => None,
         };
         match original {

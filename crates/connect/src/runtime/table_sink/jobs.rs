@@ -2,7 +2,7 @@
 
 use super::{
     comparison::Snapshot,
-    delivery::{Aim, Delivery, Standing},
+    delivery::{Aim, Delivery},
     session::Session,
     tickets::RequestId,
 };
@@ -19,7 +19,7 @@ use tokio::{
 };
 
 const MAX_JOBS: usize = 4;
-/// Copies and comparisons leave a connection for the tables that the others wait for.
+/// First copies and comparisons leave a connection for the tables that the others wait for.
 const MAX_LONG_JOBS: usize = 3;
 const MAX_COMPARISONS: usize = 2;
 /// A job without a sign of life for so long counts as an outage.
@@ -41,12 +41,12 @@ struct Job {
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum JobKind {
-    /// It finds a table's bookmark, and may alter the table. The other tables wait for it.
+    /// It finds a table's bookmark, and may alter the table.
     Opening,
-    /// The same, after they have gone on without it.
-    SlowOpening,
-    /// It copies a table, or lets one catch up that has stepped aside.
-    Round,
+    /// It copies a table while the others go on.
+    Copy,
+    /// It copies a table again, for which the others wait.
+    AwaitedCopy,
     Comparison,
 }
 
@@ -61,15 +61,15 @@ impl Jobs {
         self.running.is_empty()
     }
 
-    pub(super) fn count(&self, kind: JobKind) -> usize {
+    fn count(&self, kind: JobKind) -> usize {
         self.running.values().filter(|it| it.kind == kind).count()
     }
 
     pub(super) fn has_room_for(&self, kind: JobKind) -> bool {
         let comparisons = self.count(JobKind::Comparison);
-        let is_long = matches!(kind, JobKind::Round | JobKind::Comparison);
+        let is_long = matches!(kind, JobKind::Copy | JobKind::Comparison);
         self.running.len() < MAX_JOBS
-            && (!is_long || comparisons + self.count(JobKind::Round) < MAX_LONG_JOBS)
+            && (!is_long || comparisons + self.count(JobKind::Copy) < MAX_LONG_JOBS)
             && (kind != JobKind::Comparison || comparisons < MAX_COMPARISONS)
     }
 
@@ -82,18 +82,15 @@ impl Jobs {
         writers.any(|it| it.relation.name.eq_ignore_ascii_case(table))
     }
 
-    /// Opens a table, or makes a round of it if it stands aside.
+    /// Opens or copies a table.
     pub(super) fn start_delivery(
         &mut self,
+        kind: JobKind,
         session: &Session,
         mut target: Box<dyn JointTarget>,
         mut delivery: Delivery,
         aim: Aim,
     ) {
-        let kind = match delivery.standing {
-            Standing::Opening => JobKind::Opening,
-            Standing::Joined | Standing::Aside => JobKind::Round,
-        };
         let relation = delivery.relation.clone();
         let own = session.for_job();
         let began = Instant::now();
@@ -104,7 +101,7 @@ impl Jobs {
                     .await
                     .map(|()| false)
             } else {
-                Box::pin(delivery.catch_up(&own, &mut *target, &aim)).await
+                Box::pin(delivery.copy(&own, &mut *target, &aim)).await
             };
             Outcome::Delivery(Box::new(delivery), began, outcome)
         });
@@ -128,20 +125,6 @@ impl Jobs {
         });
         // If the job fails before that, its outcome says why.
         let _ = beginning.await;
-    }
-
-    /// Stops waiting for the tables that are being opened, and returns their names.
-    pub(super) fn leave_openings_behind(&mut self) -> Vec<String> {
-        let mut tables = Vec::new();
-        for job in self
-            .running
-            .values_mut()
-            .filter(|it| it.kind == JobKind::Opening)
-        {
-            job.kind = JobKind::SlowOpening;
-            tables.push(job.relation.name.clone());
-        }
-        tables
     }
 
     /// Ends the work on the tables that the sink no longer has.

@@ -26,7 +26,8 @@ use tokio::sync::watch;
 
 /// How often a long step renews the status.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
-const ASIDE: &str = "it has stepped aside, and catches up apart from the other tables";
+/// A table names the one that it waits for only after this delay, because most waits are short.
+const MIN_SHOWN_WAIT_MS: u64 = 1000;
 
 /// Its clones share the status.
 #[derive(Clone)]
@@ -50,6 +51,8 @@ struct Shared {
     tables: BTreeMap<String, TableProgress>,
     /// Says that a job gets no answer.
     silence: Option<String>,
+    /// The table that all others wait for.
+    awaited: Option<String>,
     last_report: Instant,
     /// Whether a table was updated since then.
     has_news: bool,
@@ -64,8 +67,6 @@ pub(super) struct TableProgress {
     pub outage: Option<String>,
     /// The same, if it concerns only this table.
     pub obstacle: Option<String>,
-    /// Whether it has left the transactions of the other tables.
-    pub is_aside: bool,
     pub upstream: Upstream,
     /// Says that an option has rounded a value, since the task began or the table was copied.
     pub rounding: Option<String>,
@@ -80,15 +81,13 @@ pub(super) struct Upstream {
 }
 
 impl TableProgress {
-    fn shown(&self, now_ms: i64) -> TableStatus {
+    fn shown(&self, now_ms: i64, awaited: Option<&str>) -> TableStatus {
         let mut status = self.status.clone();
         status
             .warnings
             .extend(self.upstream.warnings.iter().chain(&self.rounding).cloned());
         if let Some(obstacle) = &self.obstacle {
             status.warnings.insert(0, obstacle.clone());
-        } else if self.is_aside && status.phase == TablePhase::Following {
-            status.warnings.insert(0, ASIDE.to_owned());
         }
         if let Some(error) = &self.upstream.error {
             status.phase = TablePhase::Stopped;
@@ -101,6 +100,11 @@ impl TableProgress {
             .behind_since_ms
             .map(|since| u64::try_from(now_ms - since).unwrap_or(0));
         status.delay_ms = delay_ms.or(is_working.then_some(0));
+
+        let is_waiting = is_working && delay_ms.is_some_and(|it| it >= MIN_SHOWN_WAIT_MS);
+        if let Some(table) = awaited.filter(|it| is_waiting && *it != status.name) {
+            status.warnings.insert(0, wait_for(table));
+        }
         status
     }
 }
@@ -120,6 +124,7 @@ impl Session {
                 context,
                 tables: BTreeMap::new(),
                 silence: None,
+                awaited: None,
                 last_report: Instant::now(),
                 has_news: false,
             })),
@@ -222,6 +227,13 @@ impl Session {
         lock(&self.shared).silence = silence;
     }
 
+    pub(super) fn note_awaited(&self, table: Option<&str>) {
+        let mut shared = lock(&self.shared);
+        // The delays of the other tables grow meanwhile.
+        shared.has_news |= table.is_some() || shared.awaited.is_some();
+        shared.awaited = table.map(str::to_owned);
+    }
+
     pub(super) fn note_listing(&self, error: Option<&Error>) {
         self.metrics
             .health()
@@ -234,10 +246,11 @@ impl Session {
         shared.has_news = false;
 
         let now_ms = host::clock::now_ms();
+        let awaited = shared.awaited.as_deref();
         let mut progress = Progress::default();
         progress
             .tables
-            .extend(shared.tables.values().map(|it| it.shown(now_ms)));
+            .extend(shared.tables.values().map(|it| it.shown(now_ms, awaited)));
         progress.lag_time = progress
             .tables
             .iter()
@@ -255,6 +268,11 @@ impl Session {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Says why a table that is well does not go on.
+pub(super) fn wait_for(table: &str) -> String {
+    format!("it waits for the table `{table}`, so that readers see whole transactions")
 }
 
 pub(super) fn one_line(error: &Error) -> String {

@@ -4,7 +4,7 @@
 
 use super::{
     delivery::{EPOCH_BACKOFF, EPOCH_TIMEOUT, MIN_BACKOFF, NO_WHOLE_RESULT, REQUEST_RETRIES},
-    session::one_line,
+    session::{one_line, wait_for},
 };
 use crate::Error;
 use connect_api::managed::{PendingRequest, TableAction, TableComparison};
@@ -36,6 +36,22 @@ struct Ticket {
     failures: usize,
     /// When a view was first found within an epoch.
     unfinished_since: Option<Instant>,
+}
+
+impl Ticket {
+    /// Counts a failure, and returns whether that ends the wait.
+    fn gives_up(&mut self, error: &Error, patience: Option<Duration>, now: Instant) -> bool {
+        let waits_for_lock = error.is_blocked()
+            && self.action != TableAction::Check
+            && patience.is_none_or(|limit| now < self.since + limit);
+
+        // An outage fails many tables at once, which is one attempt.
+        if now >= self.next_attempt {
+            self.failures += usize::from(!waits_for_lock);
+            self.next_attempt = now + MIN_BACKOFF;
+        }
+        !error.is_retriable() || self.failures > REQUEST_RETRIES
+    }
 }
 
 #[derive(PartialEq)]
@@ -136,17 +152,28 @@ impl Tickets {
         now: Instant,
     ) {
         let patience = self.patience;
-        for ticket in self
-            .at_stage(table, Stage::Arrival)
-            .filter(|it| it.since <= began)
-        {
-            let waits_for_lock = error.is_blocked()
-                && ticket.action != TableAction::Check
-                && patience.is_none_or(|limit| now < ticket.since + limit);
-            ticket.failures += usize::from(!waits_for_lock);
-            ticket.next_attempt = now + MIN_BACKOFF;
-            if !error.is_retriable() || ticket.failures > REQUEST_RETRIES {
+        for ticket in self.at_stage(table, Stage::Arrival) {
+            if ticket.since <= began && ticket.gives_up(error, patience, now) {
                 ticket.stage = Stage::Done(failure(table, one_line(error)));
+            }
+        }
+    }
+
+    /// Notes the failure of a table for all the others, which wait for it.
+    pub(super) fn note_failure_of_awaited(
+        &mut self,
+        awaited: &str,
+        error: &Error,
+        began: Instant,
+        now: Instant,
+    ) {
+        let patience = self.patience;
+        let tickets = self.requests.values_mut().flat_map(|it| &mut it.tickets);
+        for (table, ticket) in tickets {
+            let is_waiting = table.as_str() != awaited && ticket.stage == Stage::Arrival;
+            if is_waiting && ticket.since <= began && ticket.gives_up(error, patience, now) {
+                let reason = format!("{}: {}", wait_for(awaited), one_line(error));
+                ticket.stage = Stage::Done(failure(table, reason));
             }
         }
     }
@@ -161,7 +188,7 @@ impl Tickets {
         })
     }
 
-    /// Lets a ticket wait for its table again, which has stepped aside since its arrival.
+    /// Lets a ticket wait for its table again, which has left the transactions since its arrival.
     pub(super) fn repeat(&mut self, id: RequestId, table: &str) {
         self.set_stage(id, table, Stage::Arrival);
     }

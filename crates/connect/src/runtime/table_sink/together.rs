@@ -4,16 +4,20 @@
 //! transaction, and a feed waits until its partition has got that far. So the changes up to one
 //! moment are a consistent cut, and one transaction of the target takes them all.
 //!
-//! Everything slow is one of the `jobs`. A table's [`Standing`] says whether the others wait:
+//! The target shows only states that the original has had. So once it has a copy of a table, no
+//! transaction leaves that table out: all wait for its lock, its error and its next copy. They do
+//! not wait for a first copy, nor for a view, which has moments of its own.
+//!
+//! Everything slow is one of the `jobs`. A table's [`Standing`] says which one it needs:
 //!
 //! ```text
-//!                   a new task, a migration, an outage
-//!         Opening ◄──────────────────────────────────── Joined
-//!            │    ────────────────────────────────────► │   ▲
-//!            │            it has a bookmark             │   │
-//!            │ it needs a copy       a lock, an error   │   │ its own round
-//!            └──────────────► Aside ◄───────────────────┘   │ has succeeded
-//!                               └───────────────────────────┘
+//!                    a migration, a lock, an error
+//!  New ──► Opening ◄─────────────────────────────── Joined
+//!             │    ───────────────────────────────► │   ▲
+//!             │           it has a bookmark         │   │
+//!             │ it has none            REFRESH SINK │   │ its rows are
+//!             └─────────────► Copying ◄─────────────┘   │ committed or staged
+//!                                └──────────────────────┘
 //! ```
 
 use super::{
@@ -24,21 +28,24 @@ use super::{
     tickets::Tickets,
     transaction,
 };
-use crate::{Error, Result, connector::Step, runtime::task::Command};
+use crate::{
+    Error, Result,
+    connector::Step,
+    runtime::task::{Command, Context},
+};
 use connect_api::{
     managed::{PendingRequest, TableAction},
     table_sink::{JointTarget, Setback},
 };
 use futures_util::{StreamExt, stream};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
+use table::manifest::{Origin, Relation};
 use tokio::{select, time::sleep};
 
-/// The others go on if no table has begun or ended its opening for so long.
-const OPENING_TIMEOUT: Duration = Duration::from_secs(5);
-/// A table steps aside when so many attempts in a row have failed because of it alone.
+/// It is a failure if the target finds a table outdated so often in a row.
 const MAX_SETBACKS: u32 = 3;
 const CONCURRENT_READS: usize = 16;
 
@@ -46,11 +53,9 @@ pub(super) struct Together {
     target: Box<dyn JointTarget>,
     jobs: Jobs,
     tickets: Tickets,
-    /// How many tables were joined at the last count.
-    joined: usize,
-    /// When an opening has last begun or ended.
-    last_opening: Instant,
-    /// When one has last succeeded, which shows that an outage is over.
+    /// The tables that no transaction may leave out.
+    essential: BTreeSet<String>,
+    /// When an opening has last succeeded, which shows that an outage is over.
     last_opened: Option<Instant>,
     last_commit: Option<Instant>,
     /// When an idle table has last had its turn.
@@ -65,8 +70,7 @@ impl Together {
             target,
             jobs: Jobs::default(),
             tickets: Tickets::new(session.stall),
-            joined: 0,
-            last_opening: Instant::now(),
+            essential: BTreeSet::new(),
             last_opened: None,
             last_commit: None,
             last_look: Instant::now(),
@@ -139,12 +143,15 @@ impl Together {
             }
         }
 
+        self.essential.retain(|it| sink.listed.contains_key(it));
+        Box::pin(self.classify_new_tables(sink)).await;
         Box::pin(self.look_for_changes(sink, is_full)).await;
-        Box::pin(self.start_jobs(sink, Standing::Opening, JobKind::Opening)).await;
-        Box::pin(self.start_jobs(sink, Standing::Aside, JobKind::Round)).await;
-        if !self.waits_for_openings(sink) {
+        Box::pin(self.start_jobs(sink, Standing::Opening)).await;
+        Box::pin(self.start_jobs(sink, Standing::Copying)).await;
+        if self.awaited(sink).is_none() {
             Box::pin(self.advance_joined(sink)).await;
         }
+        sink.session.note_awaited(self.awaited(sink));
         Box::pin(self.start_comparisons(sink)).await;
 
         sink.session.note_silence(self.jobs.silence());
@@ -156,13 +163,80 @@ impl Together {
         }
     }
 
+    /// Asks the target which of the new tables it has already, as from an earlier task.
+    async fn classify_new_tables(&mut self, sink: &mut TableSink) {
+        let began = Instant::now();
+        let is_due = sink
+            .deliveries
+            .values()
+            .any(|it| it.standing == Standing::New && (it.is_retry_due() || self.is_urgent(it)));
+        if !is_due {
+            return;
+        }
+
+        let call = self.target.copied_tables(sink.inputs.owner());
+        let copied = Context::within(sink.session.stall, "the search for tables", call).await;
+
+        for delivery in sink.deliveries.values_mut() {
+            if delivery.standing != Standing::New {
+                continue;
+            }
+            let name = Box::pin(sink.inputs.find_name_in_target(&delivery.relation)).await;
+            match (&copied, &name) {
+                (Err(error), _) | (_, Err(error)) => {
+                    self.note_failure(&sink.session, delivery, error, began);
+                }
+                (Ok(copied), Ok(name)) => {
+                    self.essential.remove(&delivery.relation.name);
+                    if copied.contains(name) {
+                        self.note_copy(&delivery.relation);
+                    }
+                    delivery.reopen();
+                }
+            }
+        }
+    }
+
+    fn note_copy(&mut self, relation: &Relation) {
+        if matches!(relation.origin, Origin::Table { .. }) {
+            self.essential.insert(relation.name.clone());
+        }
+    }
+
+    /// Whether the others wait while a table is not joined. For a new one, that is still open.
+    fn is_essential(&self, delivery: &Delivery) -> bool {
+        delivery.standing == Standing::New || self.essential.contains(&delivery.relation.name)
+    }
+
+    /// Returns a table without which there must be no transaction now.
+    fn awaited<'a>(&self, sink: &'a TableSink) -> Option<&'a str> {
+        let awaited = sink.listed.values().find(|relation| {
+            let standing = sink.deliveries.get(&relation.name).map(|it| it.standing);
+            let state = sink.inputs.known_state(relation);
+
+            // While its source reads it again, it is at an earlier moment than the others.
+            let is_held = state.is_some_and(|it| it.held_at.is_some());
+            let is_absent = standing != Some(Standing::Joined) || is_held;
+            standing == Some(Standing::New)
+                || (is_absent && self.essential.contains(&relation.name))
+        });
+        awaited.map(|it| it.name.as_str())
+    }
+
     async fn look_for_changes(&mut self, sink: &mut TableSink, is_full: bool) {
         let now = Instant::now();
-        self.count_joined(sink);
         for (name, delivery) in &mut sink.deliveries {
+            // The original no longer has it, so the others go on until the manifest says so too.
+            let state = sink.inputs.known_state(&delivery.relation);
+            if state.is_some_and(|it| it.is_dropped) {
+                self.essential.remove(name);
+            }
+
             if self.tickets.take_refresh(name, now) {
                 delivery.request_refresh(&sink.session);
-                delivery.step_aside(&sink.session);
+                if delivery.standing != Standing::New {
+                    delivery.request_copy();
+                }
             }
             if delivery.standing == Standing::Joined
                 && (is_full || !delivery.is_at_rest())
@@ -173,7 +247,7 @@ impl Together {
         }
     }
 
-    async fn start_jobs(&mut self, sink: &mut TableSink, standing: Standing, kind: JobKind) {
+    async fn start_jobs(&mut self, sink: &mut TableSink, standing: Standing) {
         let waiting = sink
             .deliveries
             .values()
@@ -183,8 +257,13 @@ impl Together {
         names.sort();
 
         for (_, name) in names {
+            let kind = match standing {
+                Standing::Opening => JobKind::Opening,
+                _ if self.essential.contains(&name) => JobKind::AwaitedCopy,
+                _ => JobKind::Copy,
+            };
             if !self.jobs.has_room_for(kind) {
-                return;
+                continue;
             }
             let Some(mut delivery) = sink.deliveries.remove(&name) else {
                 continue;
@@ -192,12 +271,12 @@ impl Together {
 
             let now = Instant::now();
             match self.aim_if_due(sink, &mut delivery).await {
+                // Opening it would discard its staged rows, which a lock has only held up.
+                Ok(Some(_)) if delivery.is_staged() => delivery.join(),
                 Ok(Some(aim)) => {
-                    if kind == JobKind::Opening {
-                        self.last_opening = now;
-                    }
+                    let target = self.target.sibling();
                     self.jobs
-                        .start_delivery(&sink.session, self.target.sibling(), delivery, aim);
+                        .start_delivery(kind, &sink.session, target, delivery, aim);
                     continue;
                 }
                 Ok(None) => {}
@@ -218,14 +297,7 @@ impl Together {
         }
 
         let rest = delivery.last_round.map_or(Duration::MAX, |at| at.elapsed());
-        // After an outage, no table sits out its backoff while the others wait for it.
-        let is_awaited = delivery.standing == Standing::Opening
-            && (self.last_opened > delivery.last_round
-                || self.joined > 0
-                || !self.tickets.is_empty());
-        let is_due = delivery.last_round.is_none()
-            || self.tickets.wants(name, Instant::now())
-            || (is_awaited && rest >= MIN_BACKOFF)
+        let is_due = self.is_urgent(delivery)
             || (rest >= POLL_INTERVAL && delivery.is_due(&sink.session, &mut sink.inputs).await?);
         if !is_due {
             return Ok(None);
@@ -236,6 +308,20 @@ impl Together {
             .map(Some)
     }
 
+    /// Whether a table that is not joined gets an attempt, whatever its own backoff is.
+    fn is_urgent(&self, delivery: &Delivery) -> bool {
+        let Some(last_round) = delivery.last_round else {
+            return true;
+        };
+
+        // After an outage, no table sits out its backoff while the others wait for it.
+        let is_outage_over =
+            delivery.standing == Standing::Opening && self.last_opened > Some(last_round);
+        let is_wanted = self.is_essential(delivery) && (is_outage_over || !self.tickets.is_empty());
+        (is_wanted && last_round.elapsed() >= MIN_BACKOFF)
+            || self.tickets.wants(&delivery.relation.name, Instant::now())
+    }
+
     fn conclude(&mut self, sink: &mut TableSink, outcomes: impl IntoIterator<Item = Outcome>) {
         for outcome in outcomes {
             match outcome {
@@ -243,7 +329,6 @@ impl Together {
                     self.tickets.complete(request, &table, found);
                 }
                 Outcome::Delivery(delivery, began, outcome) => {
-                    self.count_joined(sink);
                     self.take_back(sink, *delivery, began, &outcome);
                 }
             }
@@ -265,21 +350,20 @@ impl Together {
 
         let now = Instant::now();
         let was_opening = delivery.standing == Standing::Opening;
-        if was_opening {
-            self.last_opening = now;
-        }
         match outcome {
             Err(error) => self.note_failure(&sink.session, &mut delivery, error, began),
             // An earlier error stays in the status until a transaction has succeeded too.
             Ok(_) if was_opening => {
                 self.last_opened = Some(now);
                 if delivery.needs_copy() {
-                    delivery.step_aside(&sink.session);
+                    delivery.request_copy();
                 } else {
                     delivery.join();
                 }
             }
+            Ok(true) if delivery.is_staged() => delivery.join(),
             Ok(true) => {
+                self.note_copy(&delivery.relation);
                 delivery.note(&sink.session, None);
                 delivery.join();
             }
@@ -291,26 +375,12 @@ impl Together {
         sink.deliveries.insert(name, delivery);
     }
 
-    fn waits_for_openings(&self, sink: &TableSink) -> bool {
-        let is_under_way =
-            self.jobs.count(JobKind::Opening) > 0 && self.last_opening.elapsed() < OPENING_TIMEOUT;
-        let is_about_to_begin = self.jobs.has_room_for(JobKind::Opening)
-            && sink
-                .deliveries
-                .values()
-                .any(|it| it.standing == Standing::Opening);
-        is_under_way || is_about_to_begin
-    }
-
     /// Brings all joined tables to the moment of this pass, in one transaction.
     async fn advance_joined(&mut self, sink: &mut TableSink) {
         let began = Instant::now();
         let names = self.due_tables(sink, began);
         if names.is_empty() {
             return;
-        }
-        for table in self.jobs.leave_openings_behind() {
-            sink.session.update(&table, |it| it.is_aside = true);
         }
 
         let Some(mut ready) = Box::pin(self.read(sink, &names, began)).await else {
@@ -342,6 +412,7 @@ impl Together {
                     if let Some(aim) = ready.remove(&name) {
                         delivery.finish(session, &*self.target, &aim);
                     }
+                    self.note_copy(&delivery.relation);
                     delivery.note_arrival(session);
                     self.tickets.note_arrival(&name);
                 }
@@ -417,7 +488,7 @@ impl Together {
             let name = delivery.relation.name.clone();
             match outcome {
                 Err(error) => self.note_failure(session, delivery, &error, began),
-                Ok(_) if delivery.needs_copy() => delivery.step_aside(session),
+                Ok(_) if delivery.needs_copy() => delivery.request_copy(),
                 Ok(true) => drop(ready.insert(name, aim)),
                 Ok(false) => {
                     delivery.last_round = Some(Instant::now());
@@ -425,7 +496,7 @@ impl Together {
                 }
             }
         }
-        (!self.waits_for_openings(sink)).then_some(ready)
+        self.awaited(sink).is_none().then_some(ready)
     }
 
     async fn start_comparisons(&mut self, sink: &mut TableSink) {
@@ -460,18 +531,19 @@ impl Together {
         for delivery in taking_part {
             match setback {
                 Setback::Outdated(tables) if tables.iter().any(|it| delivery.is_called(it)) => {
+                    delivery.discard_staged();
                     delivery.setbacks += 1;
                     if delivery.setbacks < MAX_SETBACKS {
                         delivery.reopen();
                     } else {
-                        delivery.step_aside(session);
+                        let error = Error::blocked("the table has changed in the target");
+                        self.note_failure(session, delivery, &error, began);
                     }
                 }
                 Setback::Table(table, error) if delivery.is_called(table) => {
                     self.note_failure(session, delivery, error, began);
                 }
-                // The cause shows when each table tries alone.
-                Setback::Target(_) => delivery.step_aside(session),
+                Setback::Target(error) => self.note_failure(session, delivery, error, began),
                 Setback::Outdated(_) | Setback::Table(..) => {}
             }
         }
@@ -479,7 +551,6 @@ impl Together {
 
     /// The commit may have happened, so all tables ask the target for their bookmarks again.
     fn note_outage(&mut self, sink: &mut TableSink, error: &Error, began: Instant) {
-        self.joined = 0;
         for delivery in sink.deliveries.values_mut() {
             if delivery.standing == Standing::Joined {
                 self.note_failure(&sink.session, delivery, error, began);
@@ -487,7 +558,7 @@ impl Together {
         }
     }
 
-    /// In an outage, the others wait for the table, so that all go on together. Else it steps aside.
+    /// Takes a table out of the transactions until its next attempt.
     fn note_failure(
         &mut self,
         session: &Session,
@@ -495,24 +566,20 @@ impl Together {
         error: &Error,
         began: Instant,
     ) {
-        let are_others_well = self.joined > usize::from(delivery.standing == Standing::Joined);
-        delivery.setbacks += u32::from(are_others_well);
-
-        let is_outage = error.is_retriable() && !error.is_blocked();
-        if is_outage && delivery.standing != Standing::Aside && delivery.setbacks < MAX_SETBACKS {
+        if !error.is_blocked() {
+            delivery.discard_staged();
+        }
+        if delivery.standing == Standing::Joined {
             delivery.reopen();
-        } else {
-            delivery.step_aside(session);
         }
         delivery.note(session, Some(error));
-        self.tickets
-            .note_failure(&delivery.relation.name, error, began, Instant::now());
-    }
 
-    fn count_joined(&mut self, sink: &TableSink) {
-        let deliveries = sink.deliveries.values();
-        self.joined = deliveries
-            .filter(|it| it.standing == Standing::Joined)
-            .count();
+        let name = &delivery.relation.name;
+        let now = Instant::now();
+        self.tickets.note_failure(name, error, began, now);
+        if self.essential.contains(name) {
+            self.tickets
+                .note_failure_of_awaited(name, error, began, now);
+        }
     }
 }

@@ -20,11 +20,15 @@ pub(super) async fn commit(
 
     let tables = Vec::from_iter(parts.iter().map(|part| JointTable {
         layout: &part.input.layout,
-        stored: part.backlog.stored.as_deref().unwrap_or_default(),
+        stored: part.backlog.stored.as_deref(),
         next: part.next.as_deref(),
     }));
-    let mut transaction =
-        within(session, "the start of a transaction", target.begin(&tables)).await?;
+    let mut transaction = if tables.iter().any(|it| it.stored.is_none()) {
+        // Swapping a large copy takes as long as it takes.
+        target.begin(&tables).await?
+    } else {
+        within(session, "the start of a transaction", target.begin(&tables)).await?
+    };
 
     for part in parts.iter_mut().filter(|it| it.next.is_some()) {
         // Only now is it certain that no other writer has stored a bookmark before this time.

@@ -17,11 +17,12 @@ mod options;
 mod pool;
 mod quirks;
 mod rows;
+mod staging;
 mod state;
 mod survey;
 mod transaction;
 
-use super::write::Change;
+use super::{source::explain, write::Change};
 use crate::database::{
     address::{Address, Dialect},
     driver::{self, Database, Error, ErrorClass, Row, Statement, Write},
@@ -44,7 +45,10 @@ use pool::Pool;
 use quirks::Quirks;
 use rows::{Receiver, Suspects};
 use state::{Custody, State};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use tokio::sync::mpsc;
 use transaction::Transaction;
 
@@ -69,12 +73,14 @@ struct Connection {
 }
 
 /// What `open` has found, and where the rows go.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Round {
     state: State,
     /// The table that gets the rows, if it exists.
     table: Option<Table>,
     quirks: Quirks,
+    /// Whether readers know an earlier copy, so that the next one must appear all at once.
+    has_copy: bool,
     destination: Destination,
     /// What waits for the rows of a copy. Until then, the state has the earlier layout.
     migration: Option<Migration>,
@@ -136,6 +142,23 @@ impl Target {
         let mut connection = self.pool.connect().await?;
         connection.provide_state_table().await?;
         self.open_with(connection, layout).await
+    }
+
+    async fn find_copies(&self, owner: &str) -> Result<BTreeSet<String>> {
+        let _turn = self.pool.turn().await;
+
+        // The server may have closed an idle connection, so a new one takes its place.
+        drop(self.pool.take_idle());
+        let mut connection = self.pool.connect().await?;
+        connection.provide_state_table().await?;
+        let select = state::select_all(&connection.sql);
+        let rows = connection.query(select).await?;
+        self.pool.give_back(connection);
+
+        // A damaged state is reported when its table is opened.
+        let states = rows.iter().filter_map(|row| State::read("", &row[0]).ok());
+        let copies = states.filter(|it| it.layout.owner == owner && it.has_copy());
+        Ok(copies.map(|it| it.layout.name).collect())
     }
 
     async fn open_with(
@@ -307,6 +330,26 @@ impl JointTarget for Target {
         })
     }
 
+    fn copied_tables<'a>(
+        &'a mut self,
+        owner: &'a str,
+    ) -> Step<'a, connect_api::Result<BTreeSet<String>>> {
+        Box::pin(async move { Box::pin(self.find_copies(owner)).await.map_err(explain) })
+    }
+
+    fn stage<'a>(&'a mut self, table: &'a TableLayout) -> Step<'a, connect_api::Result<bool>> {
+        Box::pin(async move {
+            Box::pin(self.in_round(table, |it| it.prepare_swap(table))).await?;
+
+            let round = self.connection.as_ref().map(|it| &it.round);
+            let staged = round.filter(|it| it.destination == Destination::Staging);
+            let is_staged = staged.is_some();
+            self.pool
+                .update(&table.name, |it| it.staged = staged.cloned().map(Arc::new));
+            Ok(is_staged)
+        })
+    }
+
     fn begin<'a>(
         &'a mut self,
         tables: &'a [JointTable<'a>],
@@ -383,13 +426,16 @@ impl Connection {
         if state.has_rows && !self.has_rows(&name, quirks).await? {
             tracing::warn!("the table `{name}` was emptied, and is filled again");
             state.bookmark = None;
+            state.has_rows = false;
         }
 
+        let has_copy = state.has_copy();
         self.round = match state.custody {
             Custody::Adopted => self.open_adopted(state, layout, table).await?,
             Custody::Created | Custody::Outdated => self.open_own(state, layout, table).await?,
         };
         self.round.quirks = quirks;
+        self.round.has_copy = has_copy;
         Ok(self.round.state.bookmark.clone())
     }
 
@@ -467,7 +513,7 @@ impl Connection {
             self.round.migration = Some(migration);
             writes.push(plain(self.sql.create_table(&staging, layout)));
             self.round.destination = Destination::Staging;
-        } else if self.has_rows(&name, self.round.quirks).await? {
+        } else if self.round.has_copy || self.has_rows(&name, self.round.quirks).await? {
             writes.push(self.sql.create_staging_alike(layout));
             self.round.destination = Destination::Staging;
         }
@@ -517,24 +563,14 @@ impl Connection {
         Ok(self)
     }
 
+    /// Ends a round whose rows went into the table itself. Staged ones need a transaction.
     async fn commit(mut self, layout: &TableLayout, bookmark: &str) -> Result<Self> {
         let mut state = self.round.state.clone();
-        let destination = self.destination(layout);
-        state.has_rows = self.has_rows(&destination, self.round.quirks).await?;
+        let name = self.sql.name(&layout.name);
+        state.has_rows = self.has_rows(&name, self.round.quirks).await?;
         state.bookmark = Some(bookmark.to_owned());
 
-        if let Some(migration) = self.round.migration.take() {
-            let earlier = std::mem::take(&mut self.round.state);
-            state = state.with_layout(layout);
-            Box::pin(self.alter(&migration, &earlier, &mut state)).await?;
-        } else {
-            let mut writes = match self.round.destination {
-                Destination::Table => Vec::new(),
-                Destination::Staging => self.sql.replace_rows(layout, self.round.quirks).into(),
-            };
-            writes.push(state.write(&self.sql));
-            self.write_all(writes).await?;
-        }
+        self.write_all(vec![state.write(&self.sql)]).await?;
         self.round.state = state;
         Ok(self)
     }

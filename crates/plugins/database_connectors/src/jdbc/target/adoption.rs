@@ -134,7 +134,10 @@ impl Connection {
         }
 
         if state.layout != *layout {
-            state = State::new(layout, Custody::Adopted);
+            state = State {
+                has_rows: state.has_rows,
+                ..State::new(layout, Custody::Adopted)
+            };
         }
         Ok(Round {
             state,

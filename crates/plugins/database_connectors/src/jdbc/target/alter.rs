@@ -29,7 +29,6 @@ impl Connection {
     }
 
     /// Takes the table from the state `earlier` to `next`, which gets the warnings and is stored.
-    /// If the migration needs staged rows, they replace the table's.
     pub(super) async fn alter(
         &mut self,
         migration: &Migration,
@@ -55,6 +54,20 @@ impl Connection {
             tracing::warn!(table = next.layout.name, "{warning}");
         }
         Ok(())
+    }
+
+    /// Alters the table within an open transaction, and gives it the staged rows.
+    pub(super) async fn alter_in_transaction(
+        &mut self,
+        migration: &Migration,
+        next: &mut State,
+    ) -> Result<()> {
+        let outcome = match self.sql.quoting.dialect {
+            Dialect::Postgres => self.change_postgres(migration, next).await,
+            Dialect::Sqlite => self.change_sqlite(migration, next).await,
+            Dialect::Mysql => unreachable!("its table is altered before the transaction"),
+        };
+        outcome.map_err(|error| with_remedy(error, &next.layout))
     }
 
     /// Finds the obstacles to a migration before all rows are staged for it, where that is cheap.

@@ -216,7 +216,7 @@ impl Definitions {
         Write::new(update, vec![value])
     }
 
-    pub(super) fn replace_rows(&self, layout: &TableLayout, quirks: Quirks) -> [Write; 3] {
+    pub(super) fn replace_rows(&self, layout: &TableLayout, quirks: Quirks) -> [Write; 2] {
         let [table, staging] = self.both_names(layout);
         let columns = self.column_list(layout);
         [
@@ -225,7 +225,6 @@ impl Definitions {
                 "INSERT INTO {table} ({columns}) {}SELECT {columns} FROM {staging}",
                 self.overriding()
             )),
-            plain(format!("DROP TABLE {staging}")),
         ]
     }
 

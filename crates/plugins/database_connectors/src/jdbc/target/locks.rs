@@ -128,7 +128,7 @@ impl Pool {
             _ => return explain(error),
         };
         connect_api::Error::blocked(format!(
-            "the table `{}` has stepped aside, and catches up later: {} ({error})",
+            "the table `{}` waits for a lock: {} ({error})",
             layout.name,
             lock.as_deref()
                 .unwrap_or("another transaction was in its way")

@@ -11,7 +11,7 @@ use crate::database::table::Table;
 use connect_api::table_sink::{Alteration, TableLayout, TargetColumn};
 use std::collections::BTreeMap;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Migration {
     pub dropped: Vec<String>,
     pub kept: Vec<KeptColumn>,
@@ -22,6 +22,7 @@ pub(super) struct Migration {
 }
 
 /// A column that the table has before and after.
+#[derive(Clone)]
 pub(super) struct KeptColumn {
     pub old_name: String,
     pub new: TargetColumn,

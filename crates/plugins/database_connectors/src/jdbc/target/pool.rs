@@ -47,6 +47,8 @@ pub(super) struct KnownTable {
     pub warnings: Vec<String>,
     /// Whether its rows have exchanged unique values, and so are deleted before they are written.
     pub needs_room: bool,
+    /// The round whose staged rows wait for a transaction.
+    pub staged: Option<Arc<Round>>,
 }
 
 /// The right to use SQLite's file.

@@ -54,6 +54,11 @@ impl State {
         }
     }
 
+    /// Whether the table has had a whole copy. While the next one is staged, it has no bookmark.
+    pub(super) fn has_copy(&self) -> bool {
+        self.bookmark.is_some() || self.has_rows || self.custody == Custody::Outdated
+    }
+
     /// Returns the state after a migration.
     pub(super) fn with_layout(&self, layout: &TableLayout) -> Self {
         Self {
@@ -67,7 +72,10 @@ impl State {
     pub(super) fn in_doubt(&self, earlier: &Self) -> Self {
         // An adopted table only gains columns, and must never count as the sink's own.
         if self.custody == Custody::Adopted {
-            return Self::new(&earlier.layout, Custody::Adopted);
+            return Self {
+                has_rows: earlier.has_rows,
+                ..Self::new(&earlier.layout, Custody::Adopted)
+            };
         }
 
         let is_gone =
@@ -153,6 +161,11 @@ pub(super) fn select(sql: &Definitions, table: &str) -> Write {
         placeholder(sql.quoting.dialect, 1)
     );
     Write::new(query, vec![Cell::Text(table.into())])
+}
+
+pub(super) fn select_all(sql: &Definitions) -> Write {
+    let table = sql.quoting.table(&sql.name(TABLE));
+    Write::new(format!("SELECT {STATE} FROM {table}"), Vec::new())
 }
 
 /// Returns the columns of [`TABLE`].

@@ -4,6 +4,8 @@
 //!    That also fences a task that was replaced, whose bookmarks are no longer the stored ones.
 //! 2. It writes the rows, and asks which tables have any.
 //! 3. It writes the states, and commits.
+//!
+//! After the first step, it gives those tables their staged rows that have any.
 
 use super::{
     Connection,
@@ -40,6 +42,8 @@ pub(super) struct Transaction {
     _turn: Turn,
     /// By the names of their layouts.
     members: BTreeMap<String, Member>,
+    /// The tables that have got their staged rows.
+    swapped: Vec<TableLayout>,
     batch: Batch,
 }
 
@@ -49,6 +53,19 @@ struct Member {
     next: Option<State>,
     needs_room: bool,
     suspects: Suspects,
+}
+
+impl Member {
+    fn new(pool: &Pool, survey: Arc<Survey>) -> Self {
+        let known = pool.table(&survey.layout.name);
+        let wants_room = known.needs_room || survey.quirks().refuses_upserts;
+        Self {
+            needs_room: wants_room && can_make_room(pool, &survey),
+            survey,
+            next: None,
+            suspects: Suspects::default(),
+        }
+    }
 }
 
 /// Statements that are sent together.
@@ -96,22 +113,64 @@ impl Transaction {
             connection: None,
             _turn: pool.turn().await,
             members: members(pool, tables)?,
+            swapped: Vec::new(),
             batch: Batch::default(),
         };
 
+        transaction.connect_and_verify(tables).await?;
+        for table in tables.iter().filter(|it| it.stored.is_none()) {
+            Box::pin(transaction.swap(table)).await?;
+        }
+        Ok(transaction)
+    }
+
+    async fn connect_and_verify(&mut self, tables: &[JointTable<'_>]) -> Result<(), Setback> {
         // Servers and firewalls close idle connections, so an outage counts only on a new one.
-        if let Some(idle) = pool.take_idle() {
-            match transaction.verify(idle, tables).await {
+        if let Some(idle) = self.pool.take_idle() {
+            match self.verify(idle, tables).await {
                 Err(Setback::Target(error)) if error.is_retriable() => {}
-                outcome => return outcome.map(|()| transaction),
+                outcome => return outcome,
             }
         }
-        let connection = pool
+        let connection = self
+            .pool
             .connect()
             .await
             .map_err(|error| Setback::Target(explain(error)))?;
-        transaction.verify(connection, tables).await?;
-        Ok(transaction)
+        self.verify(connection, tables).await
+    }
+
+    /// Gives a table its staged rows, and makes it a member.
+    async fn swap(&mut self, table: &JointTable<'_>) -> Result<(), Setback> {
+        let layout = table.layout;
+        let mut connection = self.connection.take().ok_or_else(ended)?;
+        let outcome = swap_and_survey(&self.pool, &mut connection, layout).await;
+        self.connection = Some(connection);
+
+        let (state, survey) = match outcome {
+            Ok(Some(swapped)) => swapped,
+            Ok(None) => {
+                self.roll_back().await;
+                return Err(Setback::Outdated(vec![layout.name.clone()]));
+            }
+            Err(error) if error.class == ErrorClass::Unavailable => {
+                return Err(Setback::Target(explain(error)));
+            }
+            Err(error) => {
+                self.roll_back().await;
+                let error = self.pool.explain(error, layout, Wanted::Either).await;
+                return Err(Setback::Table(layout.name.clone(), error));
+            }
+        };
+
+        let mut member = Member::new(&self.pool, survey);
+        member.next = Some(State {
+            bookmark: table.next.map(str::to_owned),
+            ..state
+        });
+        self.members.insert(layout.name.clone(), member);
+        self.swapped.push(layout.clone());
+        Ok(())
     }
 
     async fn verify(
@@ -119,7 +178,9 @@ impl Transaction {
         connection: Connection,
         tables: &[JointTable<'_>],
     ) -> Result<(), Setback> {
-        let looks = self.add_looks(&connection, tables);
+        let has_writes = tables.iter().any(|it| it.next.is_some());
+        let tables = Vec::from_iter(tables.iter().copied().filter(|it| it.stored.is_some()));
+        let looks = self.add_looks(&connection, &tables, has_writes);
         self.connection = Some(connection);
         let results = self.flush().await?;
 
@@ -152,10 +213,14 @@ impl Transaction {
         Err(Setback::Outdated(outdated))
     }
 
-    fn add_looks(&mut self, connection: &Connection, tables: &[JointTable<'_>]) -> Vec<Look> {
+    fn add_looks(
+        &mut self,
+        connection: &Connection,
+        tables: &[JointTable<'_>],
+        has_writes: bool,
+    ) -> Vec<Look> {
         let sql = &connection.sql;
         let dialect = sql.quoting.dialect;
-        let has_writes = tables.iter().any(|it| it.next.is_some());
         let is_immediate = dialect == Dialect::Sqlite && has_writes;
 
         let batch = &mut self.batch;
@@ -252,14 +317,28 @@ impl Transaction {
         }
         let results = self.flush().await?;
 
-        let sql = &self.connection.as_ref().ok_or_else(ended)?.sql;
-        for (mut state, any_row) in changed {
-            state.has_rows = !results[any_row].is_empty();
-            self.batch.add(state.write(sql), None);
+        let connection = self.connection.as_ref().ok_or_else(ended)?;
+        for (state, any_row) in &mut changed {
+            state.has_rows = !results[*any_row].is_empty();
+            self.batch.add(state.write(&connection.sql), None);
         }
         self.batch.add_plain("COMMIT");
+        if self.pool.dialect() == Dialect::Mysql {
+            for layout in &self.swapped {
+                self.batch.add(connection.staging_removal(layout), None);
+            }
+        }
         self.flush().await?;
 
+        for (state, _) in changed {
+            let name = &state.layout.name;
+            let survey = Arc::clone(&self.members[name].survey);
+            self.pool.update(name, |known| {
+                known.survey = Some(survey);
+                known.warnings.clone_from(&state.warnings);
+                known.staged = None;
+            });
+        }
         self.pool
             .give_back(self.connection.take().ok_or_else(ended)?);
         Ok(())
@@ -359,22 +438,14 @@ impl TargetTransaction for Transaction {
 fn members(pool: &Pool, tables: &[JointTable<'_>]) -> Result<BTreeMap<String, Member>, Setback> {
     let mut members = BTreeMap::new();
     let mut unknown = Vec::new();
-    for table in tables {
+    for table in tables.iter().filter(|it| it.stored.is_some()) {
         let name = table.layout.name.clone();
         let known = pool.table(&name);
         let Some(survey) = known.survey.filter(|it| it.layout == *table.layout) else {
             unknown.push(name);
             continue;
         };
-
-        let wants_room = known.needs_room || survey.quirks().refuses_upserts;
-        let member = Member {
-            needs_room: wants_room && can_make_room(pool, &survey),
-            survey,
-            next: None,
-            suspects: Suspects::default(),
-        };
-        members.insert(name, member);
+        members.insert(name, Member::new(pool, survey));
     }
 
     if unknown.is_empty() {
@@ -382,6 +453,23 @@ fn members(pool: &Pool, tables: &[JointTable<'_>]) -> Result<BTreeMap<String, Me
     } else {
         Err(Setback::Outdated(unknown))
     }
+}
+
+/// Returns `None` if the staged rows are gone, or somebody else has changed the table.
+async fn swap_and_survey(
+    pool: &Pool,
+    connection: &mut Connection,
+    layout: &TableLayout,
+) -> Result<Option<(State, Arc<Survey>)>, driver::Error> {
+    let Some(round) = pool.table(&layout.name).staged else {
+        return Ok(None);
+    };
+    let Some(state) = Box::pin(connection.swap(layout, &round)).await? else {
+        return Ok(None);
+    };
+
+    let survey = Box::pin(connection.survey(layout, None)).await?;
+    Ok(survey.map(|it| (state, it)))
 }
 
 /// Whether rows can be deleted before they are written. Without triggers and foreign keys, that has
@@ -393,7 +481,7 @@ fn can_make_room(pool: &Pool, survey: &Survey) -> bool {
 /// Whether nobody else has written, restored or emptied a table.
 fn is_expected(state: &State, table: &JointTable<'_>, has_rows: bool) -> bool {
     state.layout == *table.layout
-        && state.bookmark.as_deref() == Some(table.stored)
+        && state.bookmark.as_deref() == table.stored
         && state.custody != Custody::Outdated
         && (has_rows || !state.has_rows)
 }

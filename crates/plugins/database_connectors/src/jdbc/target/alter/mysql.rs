@@ -32,11 +32,8 @@ impl Connection {
         self.database.define("SET lock_wait_timeout = 1").await?;
         let is_staged = migration.needs_staged_rows();
         match self.database.define(&statement).await {
-            Ok(()) if is_staged => {
-                self.database
-                    .write(&[], &self.sql.replace_rows(layout, self.round.quirks))
-                    .await?;
-            }
+            // The next transaction replaces the rows.
+            Ok(()) if is_staged => {}
             Ok(()) => {
                 for column in &migration.added {
                     self.fill_column(layout, column).await?;
@@ -70,11 +67,11 @@ impl Connection {
             ),
         }
 
-        let [delete, insert, drop_staging] = self
+        let [delete, insert] = self
             .sql
             .replace_rows(layout, self.round.quirks)
             .map(|it| it.sql);
-        for sql in [&*delete, statement, &insert, "UNLOCK TABLES", &drop_staging] {
+        for sql in [&*delete, statement, &insert, "UNLOCK TABLES"] {
             self.database.define(sql).await?;
         }
         Ok(())

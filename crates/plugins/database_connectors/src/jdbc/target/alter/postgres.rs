@@ -6,19 +6,15 @@
 use super::{Connection, Migration, Result, State, columns, view_in_the_way};
 use crate::database::{
     cell::Cell,
-    driver::{Error, ErrorClass, Write},
+    driver::{Error, Write},
 };
 use connect_api::table_sink::{TableLayout, TargetColumn};
 use serde::Deserialize;
-use std::{collections::BTreeMap, time::Duration};
-use tokio::time::sleep;
+use std::collections::BTreeMap;
 
 /// The locks with their timeouts in milliseconds. The first holds up no reader or writer, and
 /// autovacuum gives way to it after a second.
 const LOCKS: [(&str, u32); 2] = [("SHARE UPDATE EXCLUSIVE", 1500), ("ACCESS EXCLUSIVE", 300)];
-/// Giving up costs the staged rows, so their lock is requested several times.
-const STAGED_LOCK_RETRIES: u32 = 5;
-const LOCK_BACKOFF: Duration = Duration::from_secs(1);
 
 const COLUMNS: &str = "SELECT attname, typname, atttypmod, pg_catalog.format_type(atttypid, -1) \
     FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_type t ON t.oid = atttypid \
@@ -83,27 +79,26 @@ impl Connection {
         migration: &Migration,
         next: &mut State,
     ) -> Result<()> {
-        let is_staged = migration.needs_staged_rows();
-        let mut retries = if is_staged { STAGED_LOCK_RETRIES } else { 0 };
-        while let Err(error) = self.begin_with_lock(&next.layout).await {
-            if error.class != ErrorClass::Busy || retries == 0 {
-                return Err(error);
-            }
-            self.run("ROLLBACK").await?;
-            retries -= 1;
-            sleep(LOCK_BACKOFF).await;
-        }
+        self.begin_migration().await?;
+        self.change_postgres(migration, next).await?;
+        self.query(next.write(&self.sql)).await?;
+        self.run("COMMIT").await
+    }
 
+    pub(super) async fn change_postgres(
+        &mut self,
+        migration: &Migration,
+        next: &mut State,
+    ) -> Result<()> {
+        self.lock_table(&next.layout).await?;
         let detached = self.change_columns(migration, next).await?;
-        if is_staged {
+        if migration.needs_staged_rows() {
             self.insert_staged(&next.layout).await?;
         }
         for dependent in &detached {
             self.attach(dependent, next).await?;
         }
-
-        self.query(next.write(&self.sql)).await?;
-        self.run("COMMIT").await
+        Ok(())
     }
 
     /// Makes the changes without any rows, and takes them back.
@@ -113,17 +108,22 @@ impl Connection {
         layout: &TableLayout,
     ) -> Result<()> {
         let mut scratch = State::default().with_layout(layout);
-        self.begin_with_lock(layout).await?;
+        self.begin_migration().await?;
+        self.lock_table(layout).await?;
         self.change_columns(migration, &mut scratch).await?;
         self.run("ROLLBACK").await
     }
 
-    async fn begin_with_lock(&mut self, layout: &TableLayout) -> Result<()> {
-        let [table, _] = self.sql.both_names(layout);
+    async fn begin_migration(&mut self) -> Result<()> {
         self.run("BEGIN").await?;
         if let Some(statement) = self.sql.replica_role() {
             self.run(statement).await?;
         }
+        Ok(())
+    }
+
+    async fn lock_table(&mut self, layout: &TableLayout) -> Result<()> {
+        let [table, _] = self.sql.both_names(layout);
         for (mode, timeout_ms) in LOCKS {
             self.run(&format!("SET LOCAL lock_timeout = {timeout_ms}"))
                 .await?;
@@ -278,8 +278,7 @@ impl Connection {
             names.join(", "),
             values.join(", ")
         );
-        self.run(&insert).await?;
-        self.run(&format!("DROP TABLE {staging}")).await
+        self.run(&insert).await
     }
 
     async fn alter_column(

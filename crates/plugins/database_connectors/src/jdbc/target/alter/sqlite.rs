@@ -29,8 +29,18 @@ impl Connection {
         migration: &Migration,
         next: &mut State,
     ) -> Result<()> {
-        let layout = &next.layout.clone();
         self.run("BEGIN IMMEDIATE").await?;
+        self.change_sqlite(migration, next).await?;
+        self.query(next.write(&self.sql)).await?;
+        self.run("COMMIT").await
+    }
+
+    pub(super) async fn change_sqlite(
+        &mut self,
+        migration: &Migration,
+        next: &mut State,
+    ) -> Result<()> {
+        let layout = &next.layout.clone();
 
         // SQLite renames a column wherever it is used, so a rare name shows what depends on it.
         let mut dropped = Vec::new();
@@ -57,8 +67,7 @@ impl Connection {
                     .await?;
             }
         }
-        self.query(next.write(&self.sql)).await?;
-        self.run("COMMIT").await
+        Ok(())
     }
 
     async fn drop_dependents(
