@@ -1,6 +1,7 @@
 """An edit of a sink keeps its state and its position, or is refused."""
 
 import json
+import time
 
 import psycopg
 import pytest
@@ -128,6 +129,21 @@ def test_records_that_the_watermark_has_freed_are_no_loss(orders, query):
     orders.sink(query.replace("sum(cents)", "sum(cents), max(id)"))
     orders.send(3, 0, 2 * DAY_S)
     assert [(it["sum"], it["max"]) for it in orders.output()[written:]] == [(7, 2)] * written
+
+
+def test_a_stopped_sink_goes_on_as_soon_as_its_bad_record_is_skipped(orders):
+    orders.sink(HOURS)
+    orders.send(1, 100, 0)
+    orders.send(2, "many", 0)
+    orders.send(3, 0, 7200)
+    with pytest.raises(psycopg.Error, match="SKIP BAD RECORDS"):
+        orders.output()
+
+    # By then, the pause before the sink's next attempt has grown to half a minute.
+    time.sleep(33)
+    orders.query("ALTER SOURCE {0} SKIP BAD RECORDS")
+    windows = until("the sink", orders.output, timeout_s=15, ignoring=(psycopg.Error,))
+    assert [it["sum"] for it in windows] == [100]
 
 
 def test_other_windows_are_refused_while_one_is_open(orders):

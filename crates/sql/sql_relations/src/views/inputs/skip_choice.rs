@@ -8,7 +8,42 @@ use sql_catalog::{
     engine::Engine,
 };
 use sql_views::{BadRecords, SkipCheck, SkipChoice};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What people have chosen to skip for one definition, at one moment.
+#[derive(PartialEq)]
+pub(crate) struct SkipDecisions {
+    sink_skips: bool,
+    /// For each source of its topics, whether it skips all bad records, and which ones otherwise.
+    sources: Vec<(bool, Option<Box<Extent>>)>,
+}
+
+impl SkipDecisions {
+    pub(crate) fn current(context: &ViewContext, view: &Definition) -> Self {
+        let engine = context.engine.current();
+        let is_read = |topic: &str| view.extents.iter().any(|it| it.topic == topic);
+        let sources = engine
+            .objects()
+            .sources()
+            .filter(|(_, it)| is_read(&it.rows.topic))
+            .map(|(_, it)| (it.skips_errors, it.skipped.clone()))
+            .collect();
+
+        Self {
+            sink_skips: sink_skips(&engine, &view.id),
+            sources,
+        }
+    }
+
+    pub(crate) async fn until_changed(&self, context: &ViewContext, view: &Definition) {
+        while Self::current(context, view) == *self {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
 
 /// Returns `None` unless it is a sink of upserts.
 pub(crate) fn skip_choice(context: &ViewContext, view: &Definition) -> Option<SkipChoice> {

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::views::{
     context::{ViewContext, namespace},
-    inputs::{output_limits, table_ends::keep_current},
+    inputs::{output_limits, skip_choice::SkipDecisions, table_ends::keep_current},
     progress::Progress,
     rights,
     sinks::{
@@ -225,6 +225,7 @@ impl Generation {
             };
 
             let began = Instant::now();
+            let skips = SkipDecisions::current(&self.context, &wanted.definition);
             let outcome = Box::pin(self.serve(&wanted, &targets)).await;
             self.context
                 .applications()
@@ -241,7 +242,11 @@ impl Generation {
             if began.elapsed() > MAX_BACKOFF {
                 backoff = INITIAL_BACKOFF;
             }
-            let _ = timeout(backoff, until_outdated(targets.clone(), &wanted)).await;
+            tokio::select! {
+                _ = timeout(backoff, until_outdated(targets.clone(), &wanted)) => {}
+                // A sink that has stopped before a bad record goes on as soon as that is skipped.
+                () = skips.until_changed(&self.context, &wanted.definition) => {}
+            }
             backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
