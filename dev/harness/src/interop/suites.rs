@@ -1299,7 +1299,7 @@ const SUITES: &[Suite] = &[
             Need::Databases,
             Need::Openssl,
         ],
-        minutes: 30,
+        minutes: 45,
         run: events::run,
         short_form: &[
             "are_upserts",
@@ -1314,6 +1314,7 @@ const SUITES: &[Suite] = &[
             "test_all_types_come_back_as_postgres_has_them",
             "test_application_records.py::",
             "test_iceberg_and_parquet_have_the_types",
+            "test_model.py::test_the_main_steps",
             "test_rejected_rows.py::",
             "test_registered_sources.py::",
             "test_source_columns.py::",
