@@ -28,6 +28,9 @@ class Target:
     def query(self, statement: str) -> list[Record]:
         raise NotImplementedError
 
+    def into_with(self, option: str) -> str:
+        return f"{self.into.removesuffix(')')}, {option})"
+
     def read(self, table: str) -> list[Record]:
         return self.query(f"SELECT * FROM {table}")
 

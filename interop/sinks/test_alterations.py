@@ -41,10 +41,12 @@ def migrate(dev, origin, target, name):
         f"CREATE TABLE {name} (id int PRIMARY KEY, city varchar(9), n int, m int, paid timestamp);"
         f"INSERT INTO {name} VALUES (1, 'Bern', 1, 10, now()), (2, 'Lyon', 2, 20, now())"
     )
+    # The tests watch the sink's writes with triggers.
+    into = target.into_with("triggers = 'fire'")
     execute(
         dev,
         f"CREATE SOURCE {name} FROM POSTGRES (url = '{origin.url}') FOR TABLES ({name})",
-        f"CREATE SINK {name} FROM SCHEMA {name} INTO {target.into}",
+        f"CREATE SINK {name} FROM SCHEMA {name} INTO {into}",
     )
     assert run() == "equal"
     yield run

@@ -37,7 +37,7 @@ class Move:
         run(POSTGRES / "psql", "-X", "-vON_ERROR_STOP=1", self.new.url, stdin=dump)
         self.dev.query(f"CREATE SOURCE {self.name} FROM POSTGRES (url = '{self.old.url}'{options})")
 
-    def start(self, options: str = ", triggers = 'skip'") -> list[str | None]:
+    def start(self, options: str = "") -> list[str | None]:
         into = f"JDBC (url = '{self.new.url}'{options})"
         return notices(self.dev, f"CREATE SINK {self.name} FROM SCHEMA {self.name} INTO {into}")
 
@@ -70,7 +70,7 @@ def move(dev, origin, postgres, name):
     dev.query(f"DROP SOURCE IF EXISTS {name} CASCADE")
 
 
-@pytest.mark.parametrize("options", ["", ", triggers = 'skip'"], ids=["fire", "skip"])
+@pytest.mark.parametrize("options", [", triggers = 'fire'", ""], ids=["fire", "skip"])
 def test_the_rows_of_heirs_stay(move, options):
     move.prepare("""CREATE TABLE towns (id int PRIMARY KEY, n int);
         CREATE TABLE capitals (PRIMARY KEY (id)) INHERITS (towns);
@@ -119,12 +119,11 @@ def test_tables_that_refuse_upserts_follow(move):
         move.assert_equal()
 
 
-def test_a_rule_is_named(move):
+def test_a_rule_that_fires_refuses_upserts(move):
     move.prepare("""CREATE TABLE kept (id int PRIMARY KEY, n int); INSERT INTO kept VALUES (1, 1);
         CREATE RULE tell AS ON UPDATE TO kept DO ALSO NOTIFY kept""")
-    assert "the rule tell of `kept` fires" in str(move.start(""))
+    move.start(", triggers = 'fire'")
     move.assert_equal()
-    assert "the rule tell of `kept` fires" in move.status()
 
     move.old.query("UPDATE kept SET n = 2")
     await_status(move.dev, move.name, "the sink deletes and inserts such rows")
@@ -133,7 +132,7 @@ def test_a_rule_is_named(move):
 def test_a_deferrable_key_is_not_taken_for_a_lock(move):
     move.prepare("CREATE TABLE late (id int PRIMARY KEY, n int); INSERT INTO late VALUES (1, 1)")
     move.new.query("ALTER TABLE late DROP CONSTRAINT late_pkey, ADD PRIMARY KEY (id) DEFERRABLE")
-    move.start("")
+    move.start(", triggers = 'fire'")
     move.assert_equal()
 
     move.old.query("UPDATE late SET n = 2")
@@ -151,9 +150,9 @@ def test_row_security_hides_no_deletion_unnoticed(move):
         GRANT CREATE ON SCHEMA public TO {user};
         GRANT SET ON PARAMETER session_replication_role TO {user}""")
     with pytest.raises(psycopg.Error, match="row security of `notes`.*BYPASSRLS"):
-        move.start(f", user = '{user}', triggers = 'skip'")
+        move.start(f", user = '{user}'")
 
-    move.start(f", user = '{user}'")
+    move.start(f", user = '{user}', triggers = 'fire'")
     move.assert_equal()
     assert "BYPASSRLS" in move.status()
 

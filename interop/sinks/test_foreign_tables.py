@@ -42,8 +42,11 @@ def test_a_refresh_does_not_cascade(dev: Dev, target: Target, name: str) -> None
     target.query(f"CREATE TABLE notes (id int, {key})")
     target.query("INSERT INTO notes VALUES (1)")
 
-    with pytest.raises(psycopg.Error, match="foreign keys"):
+    if isinstance(target, Postgres):
         dev.query(f"REFRESH SINK {name}")
+    else:
+        with pytest.raises(psycopg.Error, match="foreign keys"):
+            dev.query(f"REFRESH SINK {name}")
     assert len(target.read("notes")) == 1
 
 

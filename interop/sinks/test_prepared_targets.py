@@ -55,18 +55,14 @@ def forum(origin, postgres, name, follow):
     return create
 
 
-def with_option(target, option):
-    return f"{target.into.removesuffix(')')}, {option})"
-
-
 def status(dev, name):
     return " ".join(row[-1] for row in dev.query(f"SHOW SINK {name}")).strip()
 
 
 def test_skipped_triggers_and_foreign_keys_do_not_act(dev, origin, postgres, name, forum):
-    create = forum(", triggers = 'skip'", f"REFERENCES {name}_posts ON DELETE CASCADE")
+    create = forum("", f"REFERENCES {name}_posts ON DELETE CASCADE")
     with pytest.raises(psycopg.Error, match="has foreign keys.*triggers = 'skip'"):
-        dev.query(create.replace(", triggers = 'skip'", ""))
+        dev.query(create.removesuffix(")") + ", triggers = 'fire')")
     assert notices(dev, create) == []
 
     exchange = "UPDATE {0}_posts SET title = NULL; UPDATE {0}_posts SET title = chr(99 - id)"
@@ -92,12 +88,14 @@ def test_skipped_triggers_and_foreign_keys_do_not_act(dev, origin, postgres, nam
 
 
 def test_a_role_that_cannot_skip_triggers_is_refused(dev, postgres, name, forum):
-    create = forum(f", user = '{name}', triggers = 'skip'")
+    create = forum(f", user = '{name}'")
     postgres.query(
         f"CREATE ROLE {name} LOGIN IN ROLE pg_read_all_data, pg_write_all_data;"
         f"GRANT CREATE ON SCHEMA public TO {name}"
     )
-    with pytest.raises(psycopg.Error, match="GRANT SET ON PARAMETER") as refusal:
+    with pytest.raises(psycopg.Error, match="needs the right.*GRANT SET ON PARAMETER"):
+        dev.query(create.removesuffix(")") + ", triggers = 'skip')")
+    with pytest.raises(psycopg.Error, match="count_reply.*GRANT SET ON PARAMETER") as refusal:
         dev.query(create)
 
     postgres.query(refusal.value.diag.message_primary.split("run: ")[1])
@@ -120,32 +118,29 @@ def test_the_table_for_the_state_is_named_if_it_cannot_be_created(dev, name):
         target.stop()
 
 
-def test_each_trigger_is_named(dev, target, name):
-    target.query(f"CREATE TABLE {name} (id int PRIMARY KEY)")
-    action = {MariaDb: "SET @x = 1", Sqlite: "BEGIN SELECT 1; END"}.get(type(target))
-    if isinstance(target, Postgres):
-        body = "LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'"
-        target.query(f"CREATE FUNCTION {name}() RETURNS trigger {body}")
-        action = f"EXECUTE FUNCTION {name}()"
-    triggers = [f"{name}_{event}" for event in ["insert", "update"]]
-    for trigger in triggers:
-        event = trigger.split("_")[1]
-        target.query(f"CREATE TRIGGER {trigger} AFTER {event} ON {name} FOR EACH ROW {action}")
-
-    dev.query(f"CREATE TABLE {name} (id int PRIMARY KEY)")
+@pytest.mark.parametrize("target", [MariaDb, Sqlite], indirect=True)
+def test_a_trigger_that_cannot_be_skipped_is_refused(dev, target, name):
+    action = "SET @x = 1" if isinstance(target, MariaDb) else "BEGIN SELECT 1; END"
     create = f"CREATE SINK {name} FROM {name} INTO "
-    if not isinstance(target, Postgres):
-        with pytest.raises(psycopg.Error, match="needs PostgreSQL"):
-            dev.query(create + with_option(target, "triggers = 'skip'"))
+    dev.query(f"CREATE TABLE {name} (id int PRIMARY KEY)")
+    execute(dev, create + target.into, f"FLUSH {name}")
 
-    response = notices(dev, create + target.into)
-    dev.query(f"CHECK SINK {name}")
-    for trigger in triggers:
-        assert f"the trigger {trigger} of `{name}` fires" in str(response)
-        assert f"the trigger {trigger} of `{name}` fires" in status(dev, name)
+    for event in ["insert", "update"]:
+        target.query(
+            f"CREATE TRIGGER {name}_{event} AFTER {event} ON {name} FOR EACH ROW {action}"
+        )
+    refusal = f"the trigger {name}_insert and the trigger {name}_update of `{name}` would fire"
+    dev.query(f"INSERT INTO {name} VALUES (1)")
+    assert refusal in results(dev, name)[name]
+    assert target.read(name) == []
 
     dev.query(f"DROP SINK {name}")
-    assert notices(dev, create + with_option(target, "triggers = 'fire'")) == []
+    with pytest.raises(psycopg.Error, match=refusal):
+        dev.query(create + target.into)
+    with pytest.raises(psycopg.Error, match="needs PostgreSQL"):
+        dev.query(create + target.into_with("triggers = 'skip'"))
+
+    assert notices(dev, create + target.into_with("triggers = 'fire'")) == []
     dev.query(f"CHECK SINK {name}")
     assert status(dev, name) == ""
 
@@ -166,7 +161,7 @@ def test_an_adopted_table_gets_new_columns(dev, origin, target, name, follow):
 
     # A copy would reset this column.
     execute(target, f"ALTER TABLE {name} ADD mine int", f"UPDATE {name} SET mine = 5")
-    execute(dev, f"DROP SINK {name}", create + with_option(target, "new_columns = 'add'"))
+    execute(dev, f"DROP SINK {name}", create + target.into_with("new_columns = 'add'"))
     assert migrate("ADD b text DEFAULT 'it''s', ADD c date") == "equal"
     [row] = target.read(name)
     assert (int(row["a"]), row["b"], row["c"], int(row["mine"])) == (7, "it's", None, 5)
@@ -206,7 +201,7 @@ def test_schemas_stay_apart(dev, origin, target, name, follow):
         )
     follow(name, f"{other}.{name}", f"{other}.{long}")
 
-    into = with_option(target, "schemas = 'keep'")
+    into = target.into if isinstance(target, Postgres) else target.into_with("schemas = 'keep'")
     create = f"CREATE SINK {name} FROM SCHEMA {name} INTO {into}"
     if isinstance(target, Sqlite):
         with pytest.raises(psycopg.Error, match="SQLite has no schemas"):
@@ -228,6 +223,19 @@ def test_schemas_stay_apart(dev, origin, target, name, follow):
         assert [[*map(int, row.values())] for row in target.read(table)] == [values]
 
 
+def test_a_file_keeps_merged_schemas(dev, postgres, name, tmp_path):
+    create = f"CREATE SINK {name} FROM SCHEMA {name} INTO JDBC (url = '{postgres.url}'{{}});"
+    dev.query(f"CREATE SCHEMA {name}")
+
+    file = tmp_path / f"{name}.sql"
+    for options in [", schemas = 'merge'", ", interval_ms = 100"]:
+        file.write_text(create.format(options))
+        run(MAINSTEM, "sql", "apply", file, "--url", dev.addresses["sql"])
+    shown = dev.query(f"SHOW CREATE SINK {name}")[0][-1]
+    assert "interval_ms" in shown
+    assert "schemas = 'merge'" in shown
+
+
 def test_long_names_are_shortened(dev, origin, target, name, follow):
     schema = name + "s" * 40
     tables = [f"{schema}.{'t' * 40}{number}" for number in range(2)]
@@ -238,7 +246,8 @@ def test_long_names_are_shortened(dev, origin, target, name, follow):
         )
     follow(*tables)
 
-    response = notices(dev, f"CREATE SINK {name} FROM SCHEMA {name} INTO {target.into}")
+    into = target.into_with("schemas = 'merge'")
+    response = notices(dev, f"CREATE SINK {name} FROM SCHEMA {name} INTO {into}")
     assert list(results(dev, name).values()) == ["equal"] * 2
     if isinstance(target, Sqlite):
         assert response == []
@@ -252,7 +261,7 @@ def test_a_sink_of_events_shows_its_table(dev, name):
     target = Sqlite()
     create = f"CREATE SINK {name} FROM {name}_in INTO "
     with pytest.raises(psycopg.Error, match="only for sinks of tables"):
-        dev.query(create + with_option(target, "triggers = 'fire'"))
+        dev.query(create + target.into_with("triggers = 'fire'"))
 
-    dev.query(create + with_option(target, "table = 'visits'"))
+    dev.query(create + target.into_with("table = 'visits'"))
     assert [row[0] for row in dev.query(f"SHOW SINK {name}")] == ["visits"]

@@ -38,7 +38,7 @@ def tables(dev: Dev, postgres: Server) -> None:
         ("t INTO JDBC (url = '{url}', \"errors.tolerance\" = 'all')", "plain connector"),
         ("t INTO JDBC (url = '{url}', \"fields.whitelist\" = 'id')", "plain connector"),
         ("t INTO JDBC (url = '{url}', table = '')", "empty"),
-        ("t INTO JDBC (url = '{url}', table = 'child')", "foreign key"),
+        ("t INTO JDBC (url = '{url}', table = 'child', triggers = 'fire')", "foreign key"),
         ("t INTO JDBC (url = '{url}', table = 'filled')", "rows"),
         ("t INTO JDBC (url = 'postgresql://ada@127.0.0.1:{closed}/x')", "refused"),
         ("t INTO JDBC (url = SECRET '{url}')", "no reference"),

@@ -263,7 +263,8 @@ def test_all_tables_wait_for_a_refused_row(dev, target, name):
 def test_all_tables_wait_for_a_refused_commit(dev, target, name):
     unique = "UNIQUE DEFERRABLE INITIALLY DEFERRED"
     target.query(f"CREATE TABLE {name}_0 (id int PRIMARY KEY, n int {unique})")
-    strict, other = deliver(dev, name, target.into)
+    # PostgreSQL checks that with a trigger.
+    strict, other = deliver(dev, name, target.into_with("triggers = 'fire'"))
 
     dev.query(f"INSERT INTO {name}.{strict} VALUES (2, 0); UPDATE {name}.{other} SET n = 1")
     until("the error", lambda: "duplicate key" in messages(dev, name)[strict])

@@ -226,7 +226,8 @@ def test_a_long_joined_name_reaches_postgresql(pg):
     assert "fits into 63 bytes" in sql.warnings(f"{pg.statement()} FOR TABLES IN SCHEMA {schema}")
     target = Source(sql, pg.server, f"{pg.name}_copy")
     sql.run(
-        f"CREATE SINK short FROM SCHEMA {pg.name} INTO JDBC (url = '{pg.server.url(target.name)}')"
+        f"CREATE SINK short FROM SCHEMA {pg.name} "
+        f"INTO JDBC (url = '{pg.server.url(target.name)}', schemas = 'merge')"
     )
     sql.run("FLUSH short")
     assert [it[1] for it in sql.run("CHECK SINK short")] == ["equal", "equal"]

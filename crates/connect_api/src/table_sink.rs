@@ -27,13 +27,17 @@ pub const TARGETS: &str = "mainstem.table.targets";
 pub const CLUSTER: &str = "mainstem.table.cluster";
 /// With it, the findings of that check under this key are warnings, and no obstacles.
 pub const WARNINGS: &str = "mainstem.table.warnings";
-/// Whether the target's triggers and foreign keys act on the rows: `fire` or `skip`.
+/// Whether the target's triggers and foreign keys act on the rows: `fire` or `skip`. With `auto`,
+/// the sink skips them if it may, and otherwise refuses a table with a trigger. Only the sinks of
+/// release 0.5.0 and earlier lack this setting.
 pub const TRIGGERS: &str = "mainstem.table.triggers";
 /// What a new column does to a table that somebody else has created: `stop` or `add`.
 pub const NEW_COLUMNS: &str = "mainstem.table.new.columns";
 /// Whether the schemas of a source's database become one: `merge` or `keep`. With `keep`, a
 /// layout's name is that of [`name_in_schemas`].
 pub const SCHEMAS: &str = "mainstem.table.schemas";
+/// It is set if no statement has chosen [`SCHEMAS`]. Then only PostgreSQL keeps them.
+pub const SCHEMAS_BY_DEFAULT: &str = "mainstem.table.schemas.by.default";
 /// What becomes of a `numeric`: `exact`, `round` or `number`.
 pub const DECIMALS: &str = "mainstem.table.decimals";
 /// What becomes of MySQL's zero date: `keep` or `null`.
@@ -166,6 +170,11 @@ pub trait TableTarget: Send {
     fn warnings(&self, table: &str) -> Vec<String> {
         let _ = table;
         Vec::new()
+    }
+
+    /// Whether the names of its layouts are those of [`name_in_schemas`].
+    fn keeps_schemas(&self) -> bool {
+        false
     }
 
     /// Returns the same target with transactions over several tables, if it has those.

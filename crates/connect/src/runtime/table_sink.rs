@@ -73,8 +73,9 @@ impl TableSink {
             None => Box::new(RecordTarget::open(shared, &context, settings, own).await?),
         };
 
+        let keeps_schemas = target.keeps_schemas();
         let sink = Self {
-            inputs: Inputs::open(cluster, context.guard.clone(), settings).await?,
+            inputs: Inputs::open(cluster, context.guard.clone(), settings, keeps_schemas).await?,
             requests: context.metrics.requests.open(&context.secrets),
             listed: BTreeMap::new(),
             deliveries: BTreeMap::new(),

@@ -17,6 +17,9 @@ pub trait JointTarget: TableTarget {
     /// Returns another way to the same target, which can be used at the same time.
     fn sibling(&self) -> Box<dyn JointTarget>;
 
+    /// Says that the upgrade is confirmed, so that this release's rules apply to earlier sinks too.
+    fn confirm_upgrade(&self);
+
     /// Returns the names of the tables whose first copy this [owner](TableLayout::owner) has
     /// completed.
     fn copied_tables<'a>(&'a mut self, owner: &'a str)

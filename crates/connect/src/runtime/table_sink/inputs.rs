@@ -12,7 +12,7 @@ use crate::{
 use client::{Admin, Cluster, admin::DescribeClusterOptions};
 use connect_api::{
     managed,
-    table_sink::{MANIFEST, SCHEMAS, TableLayout, TargetColumn, TextRow, name_in_schemas, owner},
+    table_sink::{MANIFEST, TableLayout, TargetColumn, TextRow, name_in_schemas, owner},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -71,7 +71,7 @@ impl Input {
 }
 
 impl Inputs {
-    pub(super) async fn open(cluster: &Cluster, guard: Guard, settings: &Settings) -> Result<Self> {
+    pub(super) async fn open(cluster: &Cluster, guard: Guard, settings: &Settings, keeps_schemas: bool) -> Result<Self> {
         let setting = |key: &str| settings.get(key).map_or("", String::as_str);
         let described = Admin::new(cluster)
             .describe_cluster(DescribeClusterOptions::default())
@@ -83,7 +83,7 @@ impl Inputs {
             manifest: ManifestReader::new(cluster, setting(MANIFEST), setting(managed::ID)),
             listed: Arc::default(),
             values: ValueOptions::of(settings),
-            keeps_schemas: setting(SCHEMAS) == "keep",
+            keeps_schemas,
             granted: BTreeMap::new(),
             journals: BTreeMap::new(),
             fresh: BTreeSet::new(),

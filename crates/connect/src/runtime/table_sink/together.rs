@@ -33,6 +33,7 @@ use crate::{
     connector::Step,
     runtime::task::{Command, Context},
 };
+use client::{protocol::release::Peers, release::check_new_format};
 use connect_api::{
     managed::{PendingRequest, TableAction},
     table_sink::{JointTarget, Setback},
@@ -48,6 +49,8 @@ use tokio::{select, time::sleep};
 /// It is a failure if the target finds a table outdated so often in a row.
 const MAX_SETBACKS: u32 = 3;
 const CONCURRENT_READS: usize = 16;
+/// How often it asks whether the upgrade is confirmed.
+const CONFIRMATION_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Together {
     target: Box<dyn JointTarget>,
@@ -60,6 +63,8 @@ pub(super) struct Together {
     last_commit: Option<Instant>,
     /// When an idle table has last had its turn.
     last_look: Instant,
+    /// When it asks next whether the upgrade is confirmed, unless it knows that.
+    next_confirmation_check: Option<Instant>,
     /// Whether the next pass follows without a pause.
     is_hurried: bool,
 }
@@ -74,6 +79,7 @@ impl Together {
             last_opened: None,
             last_commit: None,
             last_look: Instant::now(),
+            next_confirmation_check: Some(Instant::now()),
             is_hurried: false,
         }
     }
@@ -143,6 +149,7 @@ impl Together {
             }
         }
 
+        Box::pin(self.look_for_confirmation(&sink.session)).await;
         self.essential.retain(|it| sink.listed.contains_key(it));
         Box::pin(self.classify_new_tables(sink)).await;
         Box::pin(self.look_for_changes(sink, is_full)).await;
@@ -160,6 +167,21 @@ impl Together {
         }
         for (pending, tables) in self.tickets.take_answers(|it| sink.listed.contains_key(it)) {
             pending.answer(Ok(tables));
+        }
+    }
+
+    async fn look_for_confirmation(&mut self, session: &Session) {
+        let now = Instant::now();
+        if self.next_confirmation_check.is_none_or(|at| now < at) {
+            return;
+        }
+
+        let check = check_new_format(&session.cluster, "a new rule", Peers::Upgraded);
+        if Box::pin(check).await.is_ok() {
+            self.target.confirm_upgrade();
+            self.next_confirmation_check = None;
+        } else {
+            self.next_confirmation_check = Some(now + CONFIRMATION_INTERVAL);
         }
     }
 

@@ -99,7 +99,7 @@ enum Destination {
 impl Target {
     pub(super) fn new(address: &Address, settings: &Settings) -> Self {
         Self {
-            pool: Arc::new(Pool::new(address, Options::of(settings))),
+            pool: Arc::new(Pool::new(address, Options::of(settings, address.dialect))),
             connection: None,
         }
     }
@@ -306,15 +306,19 @@ impl TableTarget for Target {
     fn warnings(&self, table: &str) -> Vec<String> {
         let known = self.pool.table(table);
         let triggers = known.survey.iter().flat_map(|it| &it.fingerprint.triggers);
-        let (dialect, options) = (self.pool.dialect(), &self.pool.options);
+        let options = &self.pool.options;
         let quirks = known.survey.as_ref().map(|it| it.quirks());
         known
             .warnings
             .iter()
             .cloned()
-            .chain(triggers.filter_map(|it| options.trigger_warning(dialect, table, it)))
+            .chain(triggers.filter_map(|it| options.trigger_warning(table, it)))
             .chain(quirks.and_then(|it| it.row_security_problem(table)))
             .collect()
+    }
+
+    fn keeps_schemas(&self) -> bool {
+        self.pool.options.keeps_schemas
     }
 
     fn joint(&self) -> Option<Box<dyn JointTarget>> {
@@ -328,6 +332,10 @@ impl JointTarget for Target {
             pool: Arc::clone(&self.pool),
             connection: None,
         })
+    }
+
+    fn confirm_upgrade(&self) {
+        self.pool.options.confirm_upgrade();
     }
 
     fn copied_tables<'a>(
@@ -421,6 +429,9 @@ impl Connection {
         };
         let quirks = self.quirks(&name).await?;
         if let Some(obstacle) = self.obstacle_in(quirks, &layout.name) {
+            return Err(Error::permanent(obstacle));
+        }
+        if let Some(obstacle) = self.obstacle_in_triggers(&layout.name).await? {
             return Err(Error::permanent(obstacle));
         }
         if state.has_rows && !self.has_rows(&name, quirks).await? {

@@ -289,6 +289,7 @@ impl Engine {
                 relation.map(|it| it.name.clone())
             };
             old_defaults::let_sink_wait(connector, name_of);
+            old_defaults::pin_merged_schemas(connector);
         }
 
         let earlier = (self.catalog.objects.clone(), self.guest.boxed_clone());

@@ -10,6 +10,7 @@ use super::{
 use crate::catalog::{
     connectors::{ManagedConnector, Role},
     relation::{Relation, RelationId, ViewQuery},
+    replica::{JDBC, MERGE_SCHEMAS, needs_merge_option},
     waiting_sinks::InputWait,
 };
 use std::collections::BTreeMap;
@@ -144,6 +145,20 @@ pub(super) fn let_sink_wait(
             written_name: name_of(input),
             ..InputWait::default()
         });
+    }
+}
+
+/// Up to release 0.5.0, a sink has merged the schemas of its database unless it said otherwise.
+/// Its settings still mean that, and stay as its connector has them.
+pub(super) fn pin_merged_schemas(sink: &mut ManagedConnector) {
+    let option = format!("schemas = '{MERGE_SCHEMAS}'");
+    let is_affected = sink.system == JDBC
+        && matches!(sink.role, Role::SchemaSink { .. })
+        && needs_merge_option(&sink.settings)
+        && !sink.clause.contains("schemas = ");
+
+    if is_affected && let Some(start) = sink.clause.strip_suffix(')') {
+        sink.clause = format!("{start}, {option})");
     }
 }
 

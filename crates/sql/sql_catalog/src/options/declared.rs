@@ -301,11 +301,11 @@ options! {
     DATABASE: Text = Text, "database";
     /// The schema that gets the tables.
     SCHEMA: Text = Text, "schema";
-    /// With `keep`, the tables of a database's other schemas go into schemas of the same names. By
-    /// default they are merged into one.
+    /// With `keep`, the tables of a database's other schemas go into schemas of the same names. That
+    /// is the default in PostgreSQL, unless the sink has the option `schema`.
     SCHEMAS: SettingWord = SettingWord(&["merge", "keep"]), "schemas";
-    /// With `skip`, the target's triggers and foreign keys do not act on the sink's rows. By default
-    /// triggers fire, with a warning that `fire` turns off.
+    /// With `skip`, the target's triggers and foreign keys do not act on the sink's rows. That is the
+    /// default if the sink's user may do it. Otherwise a table with a trigger needs `fire`.
     TRIGGERS: SettingWord = SettingWord(&["fire", "skip"]), "triggers";
     /// With `add`, the sink adds new columns also to tables that it has not created. By default it
     /// stops such a table.

@@ -111,7 +111,7 @@ pub fn share_target(one: &Settings, other: &Settings) -> bool {
     let is_service = one.contains_key("http.api.url");
     let chooses_target = |key: &&String| {
         let is_own = *key == "topics" || (is_service && *key == EVENT_TARGET);
-        let is_tuning = is_event_setting(key) || key.contains("interval");
+        let is_tuning = is_event_setting(key) || key.contains("interval") || *key == TRIGGERS;
         !(is_own || is_tuning || key.contains("password"))
     };
 

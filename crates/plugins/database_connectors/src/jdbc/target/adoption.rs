@@ -4,10 +4,11 @@ use super::{
     Connection, Result, Round, columns,
     definitions::plain,
     migration::Migration,
+    options::Triggers,
     state::{self, Custody, State},
     survey::triggers_query,
 };
-use crate::database::{address::Dialect, driver::Error, names::TableName, table::Table};
+use crate::database::{address::Dialect, driver::{Error, Row}, names::TableName, table::Table};
 use connect_api::{
     config_def::Settings,
     table_sink::{TableLayout, is_owner},
@@ -47,6 +48,7 @@ impl Connection {
                 Some(state) => obstacles.push(state.foreign().message),
                 None => obstacles.extend(self.obstacle_to_adoption(name).await?),
             }
+            obstacles.extend(self.obstacle_in_triggers(name).await?);
         }
         Ok(obstacles)
     }
@@ -59,12 +61,38 @@ impl Connection {
 
         let mut warnings = Vec::new();
         for (table, triggers) in names.iter().zip(results) {
-            warnings.extend(triggers.iter().filter_map(|row| {
-                sql.options
-                    .trigger_warning(sql.quoting.dialect, table, &row[0].to_string())
-            }));
+            let warning = |row: &Row| sql.options.trigger_warning(table, &row[0].to_string());
+            warnings.extend(triggers.iter().filter_map(warning));
         }
         Ok(warnings)
+    }
+
+    /// The original's triggers have acted on the rows already, so the copy would differ.
+    pub(super) async fn obstacle_in_triggers(&mut self, table: &str) -> Result<Option<String>> {
+        if !self.sql.options.refuses_triggers() {
+            return Ok(None);
+        }
+        let query = triggers_query(&self.sql, &self.sql.name(table));
+        let rows = self.query(query).await?;
+        if rows.is_empty() {
+            return Ok(None);
+        }
+
+        let remedy = match (self.sql.quoting.dialect, self.sql.options.triggers) {
+            (Dialect::Postgres, Triggers::Undecided) => {
+                "create the sink again with triggers = 'skip'".to_owned()
+            }
+            (Dialect::Postgres, _) => self.way_to_skip().await?,
+            (Dialect::Mysql | Dialect::Sqlite, _) => {
+                "drop the triggers while the sink writes the table".to_owned()
+            }
+        };
+        let triggers = Vec::from_iter(rows.iter().map(|row| format!("the {}", row[0])));
+        Ok(Some(format!(
+            "{} of `{table}` would fire on the sink's rows, so the copy could differ; if that is \
+             wanted, create the sink with triggers = 'fire'; to avoid it, {remedy}",
+            triggers.join(" and ")
+        )))
     }
 
     async fn check_replica_role(&mut self) -> Result<()> {
@@ -80,6 +108,13 @@ impl Connection {
             outcome => return outcome,
         };
 
+        let remedy = self.way_to_skip().await?;
+        Err(Error::permanent(format!(
+            "triggers = 'skip' needs the right to set session_replication_role ({error}); {remedy}"
+        )))
+    }
+
+    async fn way_to_skip(&mut self) -> Result<String> {
         let rows = self
             .query(plain("SELECT quote_ident(current_user)".to_owned()))
             .await?;
@@ -87,11 +122,10 @@ impl Connection {
             .first()
             .map(|row| row[0].to_string())
             .unwrap_or_default();
-        Err(Error::permanent(format!(
-            "triggers = 'skip' needs the right to set session_replication_role ({error}); use a \
-             superuser, or from PostgreSQL 15 on let one run: GRANT SET ON PARAMETER \
+        Ok(format!(
+            "use a superuser, or from PostgreSQL 15 on let one run: GRANT SET ON PARAMETER \
              session_replication_role TO {user}"
-        )))
+        ))
     }
 
     pub(super) async fn open_adopted(

@@ -15,6 +15,8 @@ use crate::{
 };
 use connect_api::table_sink::TableLayout;
 
+pub(super) const REPLICA_ROLE: &str = "SET LOCAL session_replication_role = replica";
+
 /// How long a statement waits for a lock.
 #[derive(Clone, Copy)]
 pub(super) enum Patience {
@@ -56,9 +58,7 @@ impl Definitions {
 
     /// Returns the statement after which a transaction fires no trigger, if the sink wants that.
     pub(super) fn replica_role(&self) -> Option<&'static str> {
-        self.options
-            .skips_triggers()
-            .then_some("SET LOCAL session_replication_role = replica")
+        self.options.skips_triggers().then_some(REPLICA_ROLE)
     }
 
     fn lock_timeout(&self, patience: Patience) -> Vec<Write> {

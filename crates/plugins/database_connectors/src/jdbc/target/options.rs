@@ -1,11 +1,16 @@
-//! Pure: what the statement of a sink says about its target.
+//! What the statement of a sink says about its target.
 
 use crate::database::{address::Dialect, driver::Error};
 use connect_api::{
     config_def::Settings,
-    table_sink::{NAMESPACE, NEW_COLUMNS, SCHEMAS, TRIGGERS},
+    table_sink::{NAMESPACE, NEW_COLUMNS, SCHEMAS, SCHEMAS_BY_DEFAULT, TRIGGERS},
+};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
 };
 
+/// Its clones share what is found out later.
 #[derive(Clone)]
 pub(super) struct Options {
     pub namespace: Option<String>,
@@ -14,34 +19,68 @@ pub(super) struct Options {
     pub adds_columns: bool,
     /// Whether the name of a layout can have a schema.
     pub keeps_schemas: bool,
+    /// Whether the last new connection had the right to skip triggers.
+    may_skip_triggers: Arc<AtomicBool>,
+    is_upgrade_confirmed: Arc<AtomicBool>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Triggers {
-    /// They fire, and nobody has said that they should.
-    Warn,
+    /// The sink skips them if it may, and otherwise refuses their tables.
+    Auto,
+    /// The sink is from release 0.5.0 or earlier, so somebody may rely on them. They fire until the
+    /// upgrade is confirmed, and then their tables stop.
+    Undecided,
     Fire,
     /// The sink writes as PostgreSQL's own replication does.
     Skip,
 }
 
 impl Options {
-    pub(super) fn of(settings: &Settings) -> Self {
+    pub(super) fn of(settings: &Settings, dialect: Dialect) -> Self {
         let setting = |key: &str| settings.get(key).map_or("", String::as_str);
+
+        // MySQL's schemas are other databases than the one that the statement names.
+        let may_keep_schemas =
+            dialect == Dialect::Postgres || !settings.contains_key(SCHEMAS_BY_DEFAULT);
         Self {
             namespace: settings.get(NAMESPACE).cloned(),
             triggers: match setting(TRIGGERS) {
                 "skip" => Triggers::Skip,
                 "fire" => Triggers::Fire,
-                _ => Triggers::Warn,
+                "auto" => Triggers::Auto,
+                _ => Triggers::Undecided,
             },
             adds_columns: setting(NEW_COLUMNS) == "add",
-            keeps_schemas: setting(SCHEMAS) == "keep",
+            keeps_schemas: setting(SCHEMAS) == "keep" && may_keep_schemas,
+            may_skip_triggers: Arc::default(),
+            is_upgrade_confirmed: Arc::default(),
         }
     }
 
     pub(super) fn skips_triggers(&self) -> bool {
-        self.triggers == Triggers::Skip
+        match self.triggers {
+            Triggers::Skip => true,
+            Triggers::Auto => self.may_skip_triggers.load(Relaxed),
+            Triggers::Undecided | Triggers::Fire => false,
+        }
+    }
+
+    /// Whether it writes no table that has a trigger.
+    pub(super) fn refuses_triggers(&self) -> bool {
+        match self.triggers {
+            Triggers::Auto => !self.skips_triggers(),
+            Triggers::Undecided => self.is_upgrade_confirmed.load(Relaxed),
+            Triggers::Fire | Triggers::Skip => false,
+        }
+    }
+
+    pub(super) fn note_right_to_skip(&self, has_right: bool) {
+        self.may_skip_triggers.store(has_right, Relaxed);
+    }
+
+    pub(super) fn confirm_upgrade(&self) {
+        self.is_upgrade_confirmed.store(true, Relaxed);
     }
 
     /// Returns PostgreSQL's codes of the triggers and rules that fire on the sink's rows: at the
@@ -70,24 +109,18 @@ impl Options {
         Err(Error::permanent(refusal.to_owned()))
     }
 
-    /// Returns the warning about a trigger or rule that fires on the sink's rows, unless that is wanted.
-    pub(super) fn trigger_warning(
-        &self,
-        dialect: Dialect,
-        table: &str,
-        trigger: &str,
-    ) -> Option<String> {
-        let remedy = match (self.triggers, dialect) {
-            (Triggers::Fire, _) => return None,
-            (Triggers::Skip, _) => {
+    /// Returns the warning about a trigger or rule that fires on the sink's rows, unless that is
+    /// wanted or refused.
+    pub(super) fn trigger_warning(&self, table: &str, trigger: &str) -> Option<String> {
+        let remedy = match self.triggers {
+            _ if self.skips_triggers() => {
                 "it is enabled for replicas too, which ALTER TABLE ... ENABLE TRIGGER or RULE ends"
             }
-            (Triggers::Warn, Dialect::Postgres) => {
-                "create the sink with triggers = 'skip', or with 'fire' if that is wanted"
+            Triggers::Undecided if !self.refuses_triggers() => {
+                "once the upgrade is confirmed, the table stops until you create the sink again \
+                 with the option triggers"
             }
-            (Triggers::Warn, _) => {
-                "drop it, or create the sink with triggers = 'fire' if that is wanted"
-            }
+            _ => return None,
         };
         Some(format!(
             "the {trigger} of `{table}` fires on the sink's rows, so the copy can differ; {remedy}"

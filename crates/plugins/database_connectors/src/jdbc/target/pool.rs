@@ -3,8 +3,9 @@
 use super::{
     Connection, Result, Round,
     definitions::{Definitions, plain},
+    locks::REPLICA_ROLE,
     mysql_session,
-    options::Options,
+    options::{Options, Triggers},
     survey::Survey,
 };
 use crate::{
@@ -141,6 +142,13 @@ impl Pool {
             round: Round::default(),
             _census: Arc::clone(&self.census),
         };
+        if dialect == Dialect::Postgres && self.options.triggers == Triggers::Auto {
+            let probe = [plain(REPLICA_ROLE.to_owned())];
+            match connection.database.write(&[], &probe).await {
+                Err(error) if error.is_retriable() => return Err(error),
+                outcome => self.options.note_right_to_skip(outcome.is_ok()),
+            }
+        }
         if dialect == Dialect::Mysql {
             connection.database.define(mysql_session::SETUP).await?;
             let found = connection

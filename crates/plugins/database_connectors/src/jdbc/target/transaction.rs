@@ -441,7 +441,12 @@ fn members(pool: &Pool, tables: &[JointTable<'_>]) -> Result<BTreeMap<String, Me
     for table in tables.iter().filter(|it| it.stored.is_some()) {
         let name = table.layout.name.clone();
         let known = pool.table(&name);
-        let Some(survey) = known.survey.filter(|it| it.layout == *table.layout) else {
+        let is_usable = |survey: &Arc<Survey>| {
+            let is_refused =
+                pool.options.refuses_triggers() && !survey.fingerprint.triggers.is_empty();
+            survey.layout == *table.layout && !is_refused
+        };
+        let Some(survey) = known.survey.filter(is_usable) else {
             unknown.push(name);
             continue;
         };

@@ -9,13 +9,14 @@ use ksql::connectors::settings_of;
 use ksql_plan::text::{ParsedStatement, Property, quoted};
 use query::{
     Result,
-    definition::{Change, CreateDatabaseSource, CreateSink, Existing, Kind, Name, SinkInput},
+    definition::{Change, CreateDatabaseSource, CreateSink, Existing, Kind, Name, OptionValue, SinkInput},
     quote_identifier,
 };
 use serde_json::Value;
 use sql_catalog::catalog::{
     connectors::{ManagedConnector, Role},
     deployments::Removal,
+    replica::{JDBC, MERGE_SCHEMAS, have_same_options, needs_merge_option},
 };
 use sql_relations::connectors::{
     clause::source_clause, sink_settings::sink_settings, source_settings::source_settings,
@@ -86,18 +87,23 @@ impl Planner<'_> {
     pub(super) fn sink(&mut self, text: &str, create: &CreateSink) -> Result<()> {
         let name = qualified(&create.name);
         let label = self.declare_object(Kind::Sink, &name.to_string())?;
+        let running = self.committed.objects().find_sink(&name, &[]).cloned();
+        let mut create = create.clone();
+        if let Some(running) = &running {
+            keep_merged_schemas(running, &mut create);
+        }
+
         if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
             require_owner(&self.scope()?, &old)?;
-            if self.is_same_sink(&old, create)? {
+            if self.is_same_sink(&old, &create)? {
                 self.provide(&label, &old)?;
                 return self.restore_sink(&name, &label);
             }
             self.displace_sink(&old, &name, &label)?;
         }
 
-        let running = self.committed.objects().find_sink(&name, &[]).cloned();
         let verb = running.as_ref().map_or(Verb::Create, |_| Verb::Rebuild);
-        self.edit_as(verb, &label, text, Change::CreateSink(create.clone()))?;
+        self.edit_as(verb, &label, text, Change::CreateSink(create))?;
         self.restore_sink(&name, &label)
     }
 
@@ -113,7 +119,7 @@ impl Planner<'_> {
         if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
             require_owner(&self.scope()?, &old)?;
             let has_same_target =
-                old.settings == new.connector.settings && old.target() == new.connector.target();
+                have_same_options(&new.connector.settings, &old.settings) && old.target() == new.connector.target();
             match &old_view {
                 Some(view) if has_same_target && self.is_unchanged(view, &new.view.query)? => {
                     self.finish_swap(view, &label);
@@ -207,15 +213,17 @@ impl Planner<'_> {
     fn is_same_sink(&self, old: &ManagedConnector, create: &CreateSink) -> Result<bool> {
         Ok(match (&create.input, &old.role) {
             (SinkInput::Schema(schema), Role::SchemaSink { input, except }) => {
+                let (settings, table) = sink_settings(create, schema)?;
                 schema == input
                     && *except == create.except_tables.iter().cloned().collect()
-                    && sink_settings(create, schema)? == (old.settings.clone(), None)
+                    && table.is_none()
+ && have_same_options(&settings, &old.settings)
             }
             (SinkInput::Relation(name), Role::RelationSink { input, target }) => {
                 let view = self.scope()?.visible(name)?;
                 let (settings, table) = sink_settings(create, &view.schema)?;
                 view.id == *input
-                    && settings == old.settings
+                    && have_same_options(&settings, &old.settings)
                     && table.unwrap_or(view.name) == *target
             }
             _ => false,
@@ -284,5 +292,19 @@ impl Planner<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// A file that leaves the option out must not move a sink's tables into other schemas.
+fn keep_merged_schemas(old: &ManagedConnector, create: &mut CreateSink) {
+    let is_affected = old.system == JDBC
+        && create.system == JDBC
+        && matches!(old.role, Role::SchemaSink { .. })
+        && matches!(create.input, SinkInput::Schema(_))
+        && needs_merge_option(&old.settings);
+
+    if is_affected && create.options.iter().all(|(name, _)| name != "schemas") {
+        let value = OptionValue::Plain(MERGE_SCHEMAS.to_owned());
+        create.options.push(("schemas".to_owned(), value));
     }
 }

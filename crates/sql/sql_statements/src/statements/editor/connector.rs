@@ -16,6 +16,7 @@ use sql_catalog::{
         connectors::{ManagedConnector, Role},
         objects::Privileges,
         relation::Relation,
+        replica::{JDBC, add_default_schemas, add_default_triggers},
         sink::KAFKA,
         waiting_sinks::InputWait,
     },
@@ -115,7 +116,7 @@ impl Editor<'_> {
             return self.put_query_sink(create, None);
         }
 
-        let (settings, role) = match &create.input {
+        let (mut settings, role) = match &create.input {
             SinkInput::Relation(name) => {
                 let view = self.deliverable(name)?;
                 let (settings, table) = sink_settings(create, &view.schema)?;
@@ -130,14 +131,19 @@ impl Editor<'_> {
             SinkInput::Query { .. } => unreachable!("a query needs a view"),
             SinkInput::Schema(input) => {
                 self.require_lasting_schema(input)?;
-                let (settings, None) = sink_settings(create, input)? else {
+                let (mut settings, None) = sink_settings(create, input)? else {
                     return Err(unsupported(
                         "a sink of a schema has no option table, because each table keeps its name",
                     ));
                 };
-                if let Some(source) = self.objects.database_source(input)
-                    && feeds_source(&settings, &source.settings)
-                {
+
+                let source = self.objects.database_source(input);
+                let is_captured =
+                    |sink: &Settings| source.is_some_and(|it| feeds_source(sink, &it.settings));
+                if create.system == JDBC {
+                    add_default_schemas(&mut settings, is_captured);
+                }
+                if is_captured(&settings) {
                     return Err(unsupported(
                         "the source would capture this sink's tables, without end",
                     )
@@ -157,6 +163,10 @@ impl Editor<'_> {
                 )
             }
         };
+
+        if create.system == JDBC {
+            add_default_triggers(&mut settings);
+        }
 
         self.warnings.extend(plain_secrets(&create.options));
         let mut sink = self.new_sink(create, settings, role);

@@ -12,6 +12,7 @@ use sql_catalog::{
         connectors::{ManagedConnector, Role},
         dropped_sinks::DroppedSink,
         relation::Relation,
+        replica::{JDBC, add_default_triggers, have_same_options},
     },
     options::statements::SINK_QUERY,
     views::{feed_options::Delivery, sink_options::plain_options},
@@ -150,6 +151,8 @@ impl Editor<'_> {
                 "the option partitions is only for events, and this query updates its rows",
             )
             .with_hint("With envelope = 'append', the error says why."));
+        } else if create.system == JDBC {
+            add_default_triggers(&mut settings);
         }
 
         connector.settings = settings;
@@ -189,7 +192,7 @@ fn succeed(old: &ManagedConnector, new: &mut ManagedConnector) -> Result<()> {
     new.privileges = old.privileges.clone();
     if old.delivers_events()
         || (old.sends_alerts() && new.sends_alerts())
-        || (&old.settings, &old.role) == (&new.settings, &new.role)
+        || (have_same_options(&new.settings, &old.settings) && old.role == new.role)
     {
         new.id = old.id;
     }
