@@ -94,38 +94,64 @@ def test_indexes_views_triggers_and_columns_stay(dev, target, name, migrate):
         f"CREATE INDEX {name}_mine ON {name} (n, paid)",
         f"CREATE VIEW {name}_view AS SELECT id FROM {name}",
         f"ALTER TABLE {name} ADD note varchar(9) DEFAULT 'a,(b'",
+        f"UPDATE {name} SET note = 'checked' WHERE id = 1",
     )
+
+    def notes():
+        return sorted(row["note"] for row in target.read(name))
 
     for statement in [
         RETYPE,
         "ALTER TABLE {} ALTER n TYPE float8",
         "ALTER TABLE {} ALTER city TYPE int USING length(city)",
         "ALTER TABLE {} RENAME n TO x; ALTER TABLE {} RENAME m TO n; ALTER TABLE {} RENAME x TO m",
-        "ALTER TABLE {} DROP CONSTRAINT {}_pkey, ADD code serial PRIMARY KEY, ALTER id DROP NOT NULL",
-        "INSERT INTO {} (id, m) VALUES (NULL, 1), (7, 1)",
-        "ALTER TABLE {} DROP code, ADD other serial PRIMARY KEY",
+        "ALTER TABLE {} ADD luck float8 DEFAULT random()",
+        "ALTER TABLE {} ALTER luck TYPE text; UPDATE {} SET id = 3 WHERE id = 2",
     ]:
         assert migrate(statement) == "equal", statement
         assert f"{name}_mine" in indexes(target, name), statement
-    assert "did not fit" not in message(dev, name)
-    assert message(dev, name).count("others have added (note)") == 1
-    assert [row["note"] for row in target.read(name)] == ["a,(b"] * 4
+        assert notes() == ["a,(b", "checked"], statement
+    assert message(dev, name) == ""
+
+    # With another key, no new row is known to be an old one.
+    rekey = "DROP CONSTRAINT {}_pkey, ADD code serial PRIMARY KEY, ALTER id DROP NOT NULL"
+    assert "others have added (note)" in migrate("ALTER TABLE {} " + rekey)
+    assert notes() == ["a,(b", "checked"]
+    dev.query(f"REFRESH SINK {name}")
+    assert migrate("INSERT INTO {} (id, m) VALUES (NULL, 1), (7, 1)") == "equal"
+    assert notes() == ["a,(b"] * 4
+
+    target.query(f"ALTER TABLE {name} DROP COLUMN note")
+    assert migrate("ALTER TABLE {} DROP code, ADD other serial PRIMARY KEY") == "equal"
+    assert f"{name}_mine" in indexes(target, name)
     assert len(target.read(f"{name}_view")) == 4
     assert target.query(f"SELECT id FROM {name}_log WHERE id = 7")
 
 
-def test_an_index_that_cannot_stay_goes_with_a_warning(dev, target, name, migrate):
-    key = "(n + 1)" if isinstance(target, Postgres) else "n, id"
-    target.query(f"CREATE INDEX {name}_n ON {name} ({key})")
+def test_an_index_that_cannot_stay_stops_the_table(target, name, migrate):
     target.query(f"CREATE UNIQUE INDEX {name}_m ON {name} (paid, m)")
+    assert f"{name}_m" in migrate("ALTER TABLE {} DROP m")
+    assert f"{name}_m" in indexes(target, name)
 
-    assert migrate("ALTER TABLE {} DROP m") == "equal"
-    assert migrate("ALTER TABLE {} ALTER n TYPE text") == "equal"
-    assert f"{name}_m did not fit" in message(dev, name)
-    assert (f"{name}_n did not fit" in message(dev, name)) != (f"{name}_n" in indexes(target, name))
+    target.query(f"DROP INDEX {name}_m" + (f" ON {name}" if isinstance(target, MariaDb) else ""))
+    assert migrate() == "equal"
 
-    dev.query(f"REFRESH SINK {name}")
-    assert message(dev, name) == ""
+
+@only_postgres
+def test_a_constraint_that_cannot_stay_stops_the_table(target, name, migrate):
+    execute(
+        target,
+        f"ALTER TABLE {name} ADD CONSTRAINT positive CHECK (n > 0), ALTER n SET NOT NULL",
+        f"ALTER TABLE {name} ADD remark text",
+        f"UPDATE {name} SET remark = 'checked'",
+    )
+    assert "constraint positive" in migrate("ALTER TABLE {} ALTER n TYPE text")
+
+    target.query(f"ALTER TABLE {name} DROP CONSTRAINT positive")
+    assert migrate() == "equal"
+    assert [row["remark"] for row in target.read(name)] == ["checked"] * 2
+    with pytest.raises(psycopg.errors.NotNullViolation):
+        target.query(f"UPDATE {name} SET n = NULL")
 
 
 def test_a_default_writes_no_row(target, name, migrate):

@@ -126,9 +126,7 @@ def test_a_trigger_that_cannot_be_skipped_is_refused(dev, target, name):
     execute(dev, create + target.into, f"FLUSH {name}")
 
     for event in ["insert", "update"]:
-        target.query(
-            f"CREATE TRIGGER {name}_{event} AFTER {event} ON {name} FOR EACH ROW {action}"
-        )
+        target.query(f"CREATE TRIGGER {name}_{event} AFTER {event} ON {name} FOR EACH ROW {action}")
     refusal = f"the trigger {name}_insert and the trigger {name}_update of `{name}` would fire"
     dev.query(f"INSERT INTO {name} VALUES (1)")
     assert refusal in results(dev, name)[name]
@@ -159,7 +157,6 @@ def test_an_adopted_table_gets_new_columns(dev, origin, target, name, follow):
     execute(dev, create + target.into, f"CHECK SINK {name}")
     assert "new_columns = 'add'" in migrate("ADD a int DEFAULT 7")
 
-    # A copy would reset this column.
     execute(target, f"ALTER TABLE {name} ADD mine int", f"UPDATE {name} SET mine = 5")
     execute(dev, f"DROP SINK {name}", create + target.into_with("new_columns = 'add'"))
     assert migrate("ADD b text DEFAULT 'it''s', ADD c date") == "equal"

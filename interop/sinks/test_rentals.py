@@ -71,9 +71,7 @@ def test_pagila_goes_into_its_own_schema(origin, postgres, dice):
     with Link(postgres.port) as link:
         with repeating(lambda: origin.query(RENTAL.format(dice.randint(1, 500))), pause_s=0.1):
             dev.query(f"CREATE SOURCE shop FROM POSTGRES (url = '{origin.url}')")
-            options = (
-                f"url = '{link.reroute(postgres.url)}', new_columns = 'add'"
-            )
+            options = f"url = '{link.reroute(postgres.url)}', new_columns = 'add'"
             assert notices(dev, f"CREATE SINK copy FROM SCHEMA shop INTO JDBC ({options})") == []
             until("the first rows", lambda: postgres.query("TABLE actor"))
             restart()

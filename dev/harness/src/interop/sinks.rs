@@ -16,7 +16,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let triggers = "test_prepared_targets.py::test_skipped_triggers_and_foreign_keys_do_not_act";
     let outage = "test_transactions.py::test_tables_go_on_together_after_an_outage";
     let commit = "test_transactions.py::test_all_tables_wait_for_a_refused_commit";
-    for test in [policies, triggers, outage, commit] {
+    let constraint = "test_alterations.py::test_a_constraint_that_cannot_stay_stops_the_table";
+    for test in [policies, triggers, outage, commit, constraint] {
         pytest::check(session, &mut python(session.tools), test);
     }
     Ok(())

@@ -71,7 +71,12 @@ impl Input {
 }
 
 impl Inputs {
-    pub(super) async fn open(cluster: &Cluster, guard: Guard, settings: &Settings, keeps_schemas: bool) -> Result<Self> {
+    pub(super) async fn open(
+        cluster: &Cluster,
+        guard: Guard,
+        settings: &Settings,
+        keeps_schemas: bool,
+    ) -> Result<Self> {
         let setting = |key: &str| settings.get(key).map_or("", String::as_str);
         let described = Admin::new(cluster)
             .describe_cluster(DescribeClusterOptions::default())

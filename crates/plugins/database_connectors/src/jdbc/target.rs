@@ -81,6 +81,8 @@ struct Round {
     quirks: Quirks,
     /// Whether readers know an earlier copy, so that the next one must appear all at once.
     has_copy: bool,
+    /// Whether a copy updates the rows in place, because others have added columns to them.
+    keeps_added_values: bool,
     destination: Destination,
     /// What waits for the rows of a copy. Until then, the state has the earlier layout.
     migration: Option<Migration>,
@@ -237,10 +239,7 @@ async fn remember(
     let survey = connection
         .survey(layout, pool.table(&layout.name).survey)
         .await?;
-    pool.update(&layout.name, |known| {
-        known.survey = survey;
-        known.warnings.clone_from(&connection.round.state.warnings);
-    });
+    pool.update(&layout.name, |known| known.survey = survey);
     Ok(connection)
 }
 
@@ -308,11 +307,8 @@ impl TableTarget for Target {
         let triggers = known.survey.iter().flat_map(|it| &it.fingerprint.triggers);
         let options = &self.pool.options;
         let quirks = known.survey.as_ref().map(|it| it.quirks());
-        known
-            .warnings
-            .iter()
-            .cloned()
-            .chain(triggers.filter_map(|it| options.trigger_warning(table, it)))
+        triggers
+            .filter_map(|it| options.trigger_warning(table, it))
             .chain(quirks.and_then(|it| it.row_security_problem(table)))
             .collect()
     }
@@ -453,7 +449,7 @@ impl Connection {
     /// Alters the table, unless that must wait for a copy. If it needs one, it has no bookmark.
     async fn open_own(
         &mut self,
-        mut state: State,
+        state: State,
         layout: &TableLayout,
         table: Table,
     ) -> Result<Round> {
@@ -470,9 +466,6 @@ impl Connection {
 
         let types = self.present_types(layout).await?;
         let migration = Migration::plan(&self.sql, &state, layout, &table, &types);
-        if !migration.keeps_rows {
-            state.note_refill(&table);
-        }
         if migration.needs_staged_rows() {
             return Ok(Round {
                 state: State {
@@ -487,7 +480,7 @@ impl Connection {
 
         let mut next = state.with_layout(layout);
         next.bookmark.take_if(|_| !migration.keeps_rows);
-        Box::pin(self.alter(&migration, &state, &mut next)).await?;
+        Box::pin(self.alter(&migration, &state, &next)).await?;
         Ok(Round {
             state: next,
             table: self.database.describe(&self.sql.name(&layout.name)).await?,
@@ -505,9 +498,8 @@ impl Connection {
 
         let staging = self.sql.staging_name(layout);
         self.round.state.bookmark = None;
-        if reason == CopyReason::Refresh {
-            self.round.state.warnings.clear();
-        }
+        self.round.keeps_added_values =
+            reason != CopyReason::Refresh && self.round.has_added_columns(layout)?;
 
         let mut writes = vec![
             self.round.state.write(&self.sql),

@@ -8,7 +8,12 @@ use super::{
     state::{self, Custody, State},
     survey::triggers_query,
 };
-use crate::database::{address::Dialect, driver::{Error, Row}, names::TableName, table::Table};
+use crate::database::{
+    address::Dialect,
+    driver::{Error, Row},
+    names::TableName,
+    table::Table,
+};
 use connect_api::{
     config_def::Settings,
     table_sink::{TableLayout, is_owner},
@@ -142,7 +147,7 @@ impl Connection {
                 ..state.clone()
             };
             next.bookmark.take_if(|_| !migration.keeps_rows);
-            Box::pin(self.alter(migration, &state, &mut next)).await?;
+            Box::pin(self.alter(migration, &state, &next)).await?;
             state = next;
             table = self.database.describe(&name).await?.unwrap_or_default();
         }

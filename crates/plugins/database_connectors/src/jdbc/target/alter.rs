@@ -28,12 +28,12 @@ impl Connection {
         }
     }
 
-    /// Takes the table from the state `earlier` to `next`, which gets the warnings and is stored.
+    /// Takes the table from the state `earlier` to `next`, which is stored.
     pub(super) async fn alter(
         &mut self,
         migration: &Migration,
         earlier: &State,
-        next: &mut State,
+        next: &State,
     ) -> Result<()> {
         if migration.is_empty() {
             return self.database.write(&[], &[next.write(&self.sql)]).await;
@@ -44,30 +44,21 @@ impl Connection {
             Dialect::Mysql => self.alter_mysql(migration, earlier, next).await,
             Dialect::Sqlite => self.alter_sqlite(migration, next).await,
         };
-        outcome.map_err(|error| with_remedy(error, &next.layout))?;
-
-        for warning in next
-            .warnings
-            .iter()
-            .filter(|it| !earlier.warnings.contains(it))
-        {
-            tracing::warn!(table = next.layout.name, "{warning}");
-        }
-        Ok(())
+        outcome.map_err(|error| with_remedy(error, &next.layout))
     }
 
     /// Alters the table within an open transaction, and gives it the staged rows.
     pub(super) async fn alter_in_transaction(
         &mut self,
         migration: &Migration,
-        next: &mut State,
+        layout: &TableLayout,
     ) -> Result<()> {
         let outcome = match self.sql.quoting.dialect {
-            Dialect::Postgres => self.change_postgres(migration, next).await,
-            Dialect::Sqlite => self.change_sqlite(migration, next).await,
+            Dialect::Postgres => self.change_postgres(migration, layout).await,
+            Dialect::Sqlite => self.change_sqlite(migration, layout).await,
             Dialect::Mysql => unreachable!("its table is altered before the transaction"),
         };
-        outcome.map_err(|error| with_remedy(error, &next.layout))
+        outcome.map_err(|error| with_remedy(error, layout))
     }
 
     /// Finds the obstacles to a migration before all rows are staged for it, where that is cheap.
@@ -124,9 +115,19 @@ fn with_remedy(mut error: Error, layout: &TableLayout) -> Error {
     error
 }
 
-fn view_in_the_way(view: &str, column: &str) -> Error {
+/// `title` names a view, an index or the like, which somebody else has created.
+fn in_the_way(title: &str, column: &str) -> Error {
     Error::permanent(format!(
-        "{view} depends on the column {column}, which is dropped or gets another type; drop it, \
+        "{title} depends on the column {column}, which is dropped or gets another type; drop it, \
          and create it again afterwards"
+    ))
+}
+
+fn does_not_fit(title: &str, error: Error) -> Error {
+    if error.is_retriable() {
+        return error;
+    }
+    Error::permanent(format!(
+        "{title} does not fit the new columns or rows ({error}); change or drop it"
     ))
 }

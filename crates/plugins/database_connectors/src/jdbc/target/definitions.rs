@@ -216,18 +216,6 @@ impl Definitions {
         Write::new(update, vec![value])
     }
 
-    pub(super) fn replace_rows(&self, layout: &TableLayout, quirks: Quirks) -> [Write; 2] {
-        let [table, staging] = self.both_names(layout);
-        let columns = self.column_list(layout);
-        [
-            plain(format!("DELETE FROM {}{table}", quirks.only())),
-            plain(format!(
-                "INSERT INTO {table} ({columns}) {}SELECT {columns} FROM {staging}",
-                self.overriding()
-            )),
-        ]
-    }
-
     /// Lets an INSERT set a column that is `GENERATED ALWAYS AS IDENTITY`.
     pub(super) fn override_identity(&self, shape: &Shape, write: &mut Write) {
         let head = shape.insert_head(self.quoting);
@@ -338,7 +326,7 @@ impl Definitions {
         }
     }
 
-    fn overriding(&self) -> &'static str {
+    pub(super) fn overriding(&self) -> &'static str {
         if self.quoting.dialect == Dialect::Postgres {
             "OVERRIDING SYSTEM VALUE "
         } else {
@@ -346,7 +334,7 @@ impl Definitions {
         }
     }
 
-    fn column_list(&self, layout: &TableLayout) -> String {
+    pub(super) fn column_list(&self, layout: &TableLayout) -> String {
         self.quoting
             .list(layout.columns.iter().map(|it| it.name.as_str()))
     }

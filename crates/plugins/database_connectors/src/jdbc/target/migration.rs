@@ -17,6 +17,8 @@ pub(super) struct Migration {
     pub kept: Vec<KeptColumn>,
     pub added: Vec<TargetColumn>,
     pub changes_key: bool,
+    /// Whether the key has other columns or types, so that no new row is known to be an old one.
+    pub loses_identity: bool,
     /// Whether the table's rows are right afterwards, so that it needs no copy.
     pub keeps_rows: bool,
 }
@@ -68,6 +70,7 @@ impl Migration {
 
         let mut kept = Vec::new();
         let mut added = Vec::new();
+        let mut retypes_key = false;
         for (new, found) in layout.columns.iter().zip(by_id) {
             let by_name = || take(&|old| !keeps_rows && old.name == new.name);
             let Some(old) = found.or_else(by_name) else {
@@ -83,11 +86,13 @@ impl Migration {
                 None => is_intact && sql.column_type(earlier, old) == wanted,
             };
             let was_in_key = is_outdated || earlier.key_columns().any(|it| it == old);
+            let is_in_key = layout.key_columns().any(|it| it == new);
+            retypes_key |= is_in_key && !keeps_type && !is_unchanged;
             kept.push(KeptColumn {
                 old_name: old.name.clone(),
                 new: new.clone(),
                 changes_type: !keeps_type,
-                leaves_key: was_in_key && layout.key_columns().all(|it| it != new),
+                leaves_key: was_in_key && !is_in_key,
             });
         }
 
@@ -100,6 +105,7 @@ impl Migration {
             kept,
             added,
             changes_key: is_outdated || !keeps_key,
+            loses_identity: retypes_key || !keeps_key,
             keeps_rows,
         }
     }

@@ -44,8 +44,6 @@ pub(super) struct Pool {
 pub(super) struct KnownTable {
     /// Set while it can take part in transactions.
     pub survey: Option<Arc<Survey>>,
-    /// Those in its state.
-    pub warnings: Vec<String>,
     /// Whether its rows have exchanged unique values, and so are deleted before they are written.
     pub needs_room: bool,
     /// The round whose staged rows wait for a transaction.

@@ -5,7 +5,6 @@ use crate::{
     database::{
         cell::Cell,
         driver::{Error, Write},
-        table::Table,
     },
     jdbc::{
         select::placeholder,
@@ -18,7 +17,6 @@ use serde::{Deserialize, Serialize};
 pub(super) const TABLE: &str = "_mainstem_sinks";
 const NAME: &str = "table_name";
 const STATE: &str = "state";
-const MAX_WARNINGS: usize = 10;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct State {
@@ -28,9 +26,6 @@ pub(super) struct State {
     pub bookmark: Option<String>,
     /// Whether it is sure to have rows. If it has none then, somebody has emptied it.
     pub has_rows: bool,
-    /// What migrations have dropped, until somebody refreshes the table.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,38 +79,7 @@ impl State {
 
         let mut state = Self::new(&self.layout, Custody::Outdated);
         state.layout.columns.extend(gone.cloned());
-        state.warnings.clone_from(&self.warnings);
         state
-    }
-
-    pub(super) fn note_dropped(&mut self, title: &str, definition: &str) {
-        self.warn(&format!(
-            "{title} did not fit a migration, and was dropped ({definition})"
-        ));
-    }
-
-    /// Notes that the rows of a table are replaced, if it has columns that are not the sink's.
-    pub(super) fn note_refill(&mut self, table: &Table) {
-        let names = table.columns.iter().map(|it| it.name.as_str());
-        let added = Vec::from_iter(
-            names.filter(|name| self.layout.columns.iter().all(|it| it.name != *name)),
-        );
-        if !added.is_empty() {
-            self.warn(&format!(
-                "a migration writes all rows again, which resets the columns that others have \
-                 added ({})",
-                added.join(", ")
-            ));
-        }
-    }
-
-    fn warn(&mut self, text: &str) {
-        let warning = format!("{text}; REFRESH SINK ends this warning");
-        self.warnings.retain(|it| *it != warning);
-        if self.warnings.len() >= MAX_WARNINGS {
-            self.warnings.remove(0);
-        }
-        self.warnings.push(warning);
     }
 
     pub(super) fn read(table: &str, json: &Cell) -> Result<Self, Error> {

@@ -318,8 +318,8 @@ impl Transaction {
         let results = self.flush().await?;
 
         let connection = self.connection.as_ref().ok_or_else(ended)?;
-        for (state, any_row) in &mut changed {
-            state.has_rows = !results[*any_row].is_empty();
+        for (mut state, any_row) in changed {
+            state.has_rows = !results[any_row].is_empty();
             self.batch.add(state.write(&connection.sql), None);
         }
         self.batch.add_plain("COMMIT");
@@ -330,12 +330,10 @@ impl Transaction {
         }
         self.flush().await?;
 
-        for (state, _) in changed {
-            let name = &state.layout.name;
-            let survey = Arc::clone(&self.members[name].survey);
-            self.pool.update(name, |known| {
+        for layout in &self.swapped {
+            let survey = Arc::clone(&self.members[&layout.name].survey);
+            self.pool.update(&layout.name, |known| {
                 known.survey = Some(survey);
-                known.warnings.clone_from(&state.warnings);
                 known.staged = None;
             });
         }

@@ -9,7 +9,9 @@ use ksql::connectors::settings_of;
 use ksql_plan::text::{ParsedStatement, Property, quoted};
 use query::{
     Result,
-    definition::{Change, CreateDatabaseSource, CreateSink, Existing, Kind, Name, OptionValue, SinkInput},
+    definition::{
+        Change, CreateDatabaseSource, CreateSink, Existing, Kind, Name, OptionValue, SinkInput,
+    },
     quote_identifier,
 };
 use serde_json::Value;
@@ -118,8 +120,8 @@ impl Planner<'_> {
         let old_view = self.engine.objects().find_sink_view(&name, &[]).cloned();
         if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
             require_owner(&self.scope()?, &old)?;
-            let has_same_target =
-                have_same_options(&new.connector.settings, &old.settings) && old.target() == new.connector.target();
+            let has_same_target = have_same_options(&new.connector.settings, &old.settings)
+                && old.target() == new.connector.target();
             match &old_view {
                 Some(view) if has_same_target && self.is_unchanged(view, &new.view.query)? => {
                     self.finish_swap(view, &label);
@@ -217,7 +219,7 @@ impl Planner<'_> {
                 schema == input
                     && *except == create.except_tables.iter().cloned().collect()
                     && table.is_none()
- && have_same_options(&settings, &old.settings)
+                    && have_same_options(&settings, &old.settings)
             }
             (SinkInput::Relation(name), Role::RelationSink { input, target }) => {
                 let view = self.scope()?.visible(name)?;

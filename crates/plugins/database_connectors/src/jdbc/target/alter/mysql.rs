@@ -1,28 +1,24 @@
 //! Alters a table of MySQL or MariaDB in one statement, because no transaction covers that.
 //!
-//! An empty table with the same definition shows beforehand whether the statement works, and which
-//! indexes cannot stay.
+//! An empty table with the same definition shows beforehand whether the statement works.
 
-use super::{Connection, Migration, Result, State};
-use crate::database::{cell::Cell, driver::ErrorClass};
+use super::{Connection, Migration, Result, State, does_not_fit, in_the_way};
+use crate::database::driver::ErrorClass;
 use connect_api::table_sink::TableLayout;
-use std::collections::BTreeMap;
 
 const INDEXES: &str = "SELECT index_name, column_name FROM information_schema.statistics WHERE \
     table_schema = COALESCE(?, DATABASE()) AND table_name = ? ORDER BY index_name, seq_in_index";
 const PRIMARY: &str = "PRIMARY";
-/// Stands for a part of an index that is no column.
-const EXPRESSION: &str = "an expression";
 
 impl Connection {
     pub(super) async fn alter_mysql(
         &mut self,
         migration: &Migration,
         earlier: &State,
-        next: &mut State,
+        next: &State,
     ) -> Result<()> {
-        let layout = &next.layout.clone();
-        let actions = self.mysql_actions(migration, next).await?;
+        let layout = &next.layout;
+        let actions = self.mysql_actions(migration, layout).await?;
         let [table, _] = self.sql.both_names(layout);
         let statement = format!("ALTER TABLE {table} {}", actions.join(", "));
 
@@ -40,7 +36,12 @@ impl Connection {
                 }
             }
             Err(error) if is_staged && !error.is_retriable() => {
-                self.alter_without_rows(layout, &statement).await?;
+                if self.round.keeps_added_values {
+                    self.clear_retyped(migration, layout).await?;
+                    self.database.define(&statement).await?;
+                } else {
+                    self.alter_without_rows(layout, &statement).await?;
+                }
             }
             Err(error) if error.class == ErrorClass::Unavailable => return Err(error),
             Err(error) => {
@@ -55,6 +56,19 @@ impl Connection {
         self.query(next.write(&self.sql)).await.map(drop)
     }
 
+    /// For old rows that do not fit the new types, and must stay for their other values.
+    async fn clear_retyped(&mut self, migration: &Migration, layout: &TableLayout) -> Result<()> {
+        for column in migration.retyped() {
+            if layout.key_columns().all(|it| *it != column.new) {
+                let [table, _] = self.sql.both_names(layout);
+                let name = self.sql.quoting.identifier(&column.old_name);
+                let update = format!("UPDATE {table} SET {name} = NULL");
+                self.database.define(&update).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// For old rows that do not fit the new types or the new key.
     async fn alter_without_rows(&mut self, layout: &TableLayout, statement: &str) -> Result<()> {
         let [table, staging] = self.sql.both_names(layout);
@@ -67,70 +81,40 @@ impl Connection {
             ),
         }
 
-        let [delete, insert] = self
-            .sql
-            .replace_rows(layout, self.round.quirks)
-            .map(|it| it.sql);
+        // A locked table can be used only under the name that LOCK TABLES has for it.
+        let columns = self.sql.column_list(layout);
+        let delete = format!("DELETE FROM {table}");
+        let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {staging}");
         for sql in [&*delete, statement, &insert, "UNLOCK TABLES"] {
             self.database.define(sql).await?;
         }
         Ok(())
     }
 
-    /// Returns the parts of the statement. `next` gets a warning for each index that they drop.
+    /// Returns the parts of the statement. Fails if an index cannot stay as it is.
     async fn mysql_actions(
         &mut self,
         migration: &Migration,
-        next: &mut State,
+        layout: &TableLayout,
     ) -> Result<Vec<String>> {
-        let layout = &next.layout.clone();
-        let mut indexes = BTreeMap::<String, Vec<String>>::new();
+        let mut has_key = false;
         for row in self.facts(INDEXES, layout).await? {
-            let part = match &row[1] {
-                Cell::Null => EXPRESSION.to_owned(),
-                column => column.to_string(),
-            };
-            indexes.entry(row[0].to_string()).or_default().push(part);
+            let [index, column] = [0, 1].map(|at| row[at].to_string());
+            has_key |= index == PRIMARY;
+
+            // MySQL would keep the rest of such an index, and a unique one would then refuse rows.
+            if index != PRIMARY && migration.dropped.contains(&column) {
+                return Err(in_the_way(&format!("the index {index}"), &column));
+            }
         }
 
         let mut actions = self.column_actions(migration, layout);
-        let has_key = indexes.remove(PRIMARY).is_some();
         if migration.changes_key {
             actions.extend(has_key.then(|| "DROP PRIMARY KEY".to_owned()));
             actions.push(format!("ADD {}", self.sql.primary_key(layout)));
         }
-
-        let is_affected = |part: &String| {
-            part == EXPRESSION
-                || migration.dropped.contains(part)
-                || migration.retyped().any(|it| it.old_name == *part)
-        };
-        indexes.retain(|_, parts| parts.iter().any(is_affected));
-        let quoting = self.sql.quoting;
-        let removal = |name: &String| format!("DROP INDEX {}", quoting.identifier(name));
-        actions.extend(indexes.keys().map(removal));
         if migration.needs_staged_rows() {
             self.try_actions(layout, &actions).await?;
-        }
-
-        for (name, parts) in &indexes {
-            // MySQL would keep the rest of such an index, and a unique one would then refuse rows.
-            if !parts.iter().any(|it| migration.dropped.contains(it)) {
-                let mut keeping = actions.clone();
-                keeping.retain(|it| *it != removal(name));
-                match self.try_actions(layout, &keeping).await {
-                    Ok(()) => {
-                        actions = keeping;
-                        continue;
-                    }
-                    Err(error) if error.is_retriable() => return Err(error),
-                    Err(_) => {}
-                }
-            }
-            next.note_dropped(
-                &format!("the index {name}"),
-                &format!("on {}", parts.join(", ")),
-            );
         }
         Ok(actions)
     }
@@ -168,6 +152,6 @@ impl Connection {
         let statement = format!("ALTER TABLE {probe} {}", actions.join(", "));
         let outcome = self.database.define(&statement).await;
         self.database.define(&removal).await?;
-        outcome
+        outcome.map_err(|error| does_not_fit("an index or a constraint", error))
     }
 }

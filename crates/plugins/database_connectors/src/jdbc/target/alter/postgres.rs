@@ -2,8 +2,9 @@
 //!
 //! PostgreSQL refuses another type for a column that a policy or a trigger names, and an index may
 //! not fit that type. So these are dropped first, and created again from their definitions.
+//! If that fails, nothing changes, and the table stops.
 
-use super::{Connection, Migration, Result, State, columns, view_in_the_way};
+use super::{Connection, Migration, Result, State, columns, does_not_fit, in_the_way};
 use crate::database::{
     cell::Cell,
     driver::{Error, Write},
@@ -19,6 +20,8 @@ const LOCKS: [(&str, u32); 2] = [("SHARE UPDATE EXCLUSIVE", 1500), ("ACCESS EXCL
 const COLUMNS: &str = "SELECT attname, typname, atttypmod, pg_catalog.format_type(atttypid, -1) \
     FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_type t ON t.oid = atttypid \
     WHERE attrelid = $1::regclass AND attnum > 0";
+const REQUIRED_COLUMNS: &str =
+    "SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = $1::regclass AND attnotnull";
 const PRIMARY_KEY: &str =
     "SELECT conname FROM pg_catalog.pg_constraint WHERE conrelid = $1::regclass AND contype = 'p'";
 
@@ -43,17 +46,16 @@ enum Kind {
 }
 
 impl Dependent {
-    /// Goes on without it, unless it protects rows.
-    fn give_up(&self, reason: &str, state: &mut State) -> Result<()> {
-        if self.kind == Kind::Policy {
-            return Err(Error::permanent(format!(
-                "{} does not fit the new columns ({reason}), and rows could be exposed without \
-                 it; change it with ALTER POLICY",
-                self.title
-            )));
+    /// A policy protects rows, so nobody is told to drop it.
+    fn refusal(&self, error: Error) -> Error {
+        if self.kind != Kind::Policy || error.is_retriable() {
+            return does_not_fit(&self.title, error);
         }
-        state.note_dropped(&self.title, &self.creation[0]);
-        Ok(())
+        Error::permanent(format!(
+            "{} does not fit the new columns ({error}), and rows could be exposed without it; \
+             change it with ALTER POLICY",
+            self.title
+        ))
     }
 }
 
@@ -77,10 +79,10 @@ impl Connection {
     pub(super) async fn alter_postgres(
         &mut self,
         migration: &Migration,
-        next: &mut State,
+        next: &State,
     ) -> Result<()> {
         self.begin_migration().await?;
-        self.change_postgres(migration, next).await?;
+        self.change_postgres(migration, &next.layout).await?;
         self.query(next.write(&self.sql)).await?;
         self.run("COMMIT").await
     }
@@ -88,17 +90,19 @@ impl Connection {
     pub(super) async fn change_postgres(
         &mut self,
         migration: &Migration,
-        next: &mut State,
+        layout: &TableLayout,
     ) -> Result<()> {
-        self.lock_table(&next.layout).await?;
-        let detached = self.change_columns(migration, next).await?;
-        if migration.needs_staged_rows() {
-            self.insert_staged(&next.layout).await?;
+        let is_staged = migration.needs_staged_rows();
+        self.lock_table(layout).await?;
+        if is_staged && !self.round.keeps_added_values {
+            self.truncate(layout).await?;
         }
-        for dependent in &detached {
-            self.attach(dependent, next).await?;
+
+        let detached = self.change_columns(migration, layout).await?;
+        if is_staged {
+            self.insert_staged(layout).await?;
         }
-        Ok(())
+        self.attach(&detached).await
     }
 
     /// Makes the changes without any rows, and takes them back.
@@ -107,11 +111,18 @@ impl Connection {
         migration: &Migration,
         layout: &TableLayout,
     ) -> Result<()> {
-        let mut scratch = State::default().with_layout(layout);
         self.begin_migration().await?;
         self.lock_table(layout).await?;
-        self.change_columns(migration, &mut scratch).await?;
+        self.truncate(layout).await?;
+
+        let detached = self.change_columns(migration, layout).await?;
+        self.attach(&detached).await?;
         self.run("ROLLBACK").await
+    }
+
+    async fn truncate(&mut self, layout: &TableLayout) -> Result<()> {
+        let [table, _] = self.sql.both_names(layout);
+        self.run(&format!("TRUNCATE {table}")).await
     }
 
     async fn begin_migration(&mut self) -> Result<()> {
@@ -136,14 +147,9 @@ impl Connection {
     async fn change_columns(
         &mut self,
         migration: &Migration,
-        next: &mut State,
+        layout: &TableLayout,
     ) -> Result<Vec<Dependent>> {
-        let layout = &next.layout.clone();
         let quoting = self.sql.quoting;
-        if migration.needs_staged_rows() {
-            let [table, _] = self.sql.both_names(layout);
-            self.run(&format!("TRUNCATE {table}")).await?;
-        }
         if migration.changes_key {
             for row in self.facts(PRIMARY_KEY, layout).await? {
                 let action = format!(
@@ -155,9 +161,8 @@ impl Connection {
         }
 
         for name in &migration.dropped {
-            for dependent in self.dependents(layout, name).await? {
-                dependent.give_up(&format!("{name} is dropped"), next)?;
-                self.run(&dependent.removal).await?;
+            if let Some(dependent) = self.dependents(layout, name).await?.first() {
+                return Err(dependent.refusal(Error::permanent(format!("{name} is dropped"))));
             }
             let action = format!("DROP COLUMN {}", quoting.identifier(name));
             self.alter_table(layout, &action).await?;
@@ -172,7 +177,7 @@ impl Connection {
             self.alter_column(layout, column, "DROP DEFAULT").await?;
         }
 
-        let detached = self.change_types(migration, next).await?;
+        let detached = self.change_types(migration, layout).await?;
         if migration.changes_key {
             for column in migration.kept.iter().filter(|it| it.leaves_key) {
                 self.alter_column(layout, &column.new, "DROP NOT NULL")
@@ -188,9 +193,8 @@ impl Connection {
     async fn change_types(
         &mut self,
         migration: &Migration,
-        next: &mut State,
+        layout: &TableLayout,
     ) -> Result<Vec<Dependent>> {
-        let layout = &next.layout.clone();
         let mut before_rows = Vec::new();
         let mut after_rows = Vec::new();
         for column in migration.retyped() {
@@ -206,10 +210,13 @@ impl Connection {
             }
         }
 
+        if !migration.keeps_rows {
+            after_rows.extend(self.allow_nulls(migration, layout).await?);
+        }
         for column in migration.retyped() {
             let mut action = format!("TYPE {}", columns::postgres_type(&column.new));
             if !migration.keeps_rows {
-                // The table is empty, and there may be no cast between the types.
+                // The values follow, and there may be no cast between the types.
                 self.alter_column(layout, &column.new, "DROP DEFAULT")
                     .await?;
                 action += " USING NULL";
@@ -217,10 +224,42 @@ impl Connection {
             self.alter_column(layout, &column.new, &action).await?;
         }
 
-        for dependent in &before_rows {
-            self.attach(dependent, next).await?;
-        }
+        self.attach(&before_rows).await?;
         Ok(after_rows)
+    }
+
+    /// Lets the retyped columns outside the key be NULL until they get their values. Returns the
+    /// constraints that it has dropped for that.
+    async fn allow_nulls(
+        &mut self,
+        migration: &Migration,
+        layout: &TableLayout,
+    ) -> Result<Vec<Dependent>> {
+        let [table, _] = self.sql.both_names(layout);
+        let required = self.facts(REQUIRED_COLUMNS, layout).await?;
+
+        let mut detached = Vec::new();
+        for column in migration.retyped() {
+            let name = &column.new.name;
+            let is_in_key = column.leaves_key || layout.key_columns().any(|it| it.name == *name);
+            if is_in_key || required.iter().all(|row| row[0].to_string() != *name) {
+                continue;
+            }
+
+            let start = format!(
+                "ALTER TABLE {table} ALTER COLUMN {}",
+                self.sql.quoting.identifier(name)
+            );
+            let constraint = Dependent {
+                kind: Kind::Constraint,
+                title: format!("the NOT NULL of {name}"),
+                removal: format!("{start} DROP NOT NULL"),
+                creation: vec![format!("{start} SET NOT NULL")],
+            };
+            self.run(&constraint.removal).await?;
+            detached.push(constraint);
+        }
+        Ok(detached)
     }
 
     /// Fails if a view is among them. Only its owner could create it again with the same rights.
@@ -236,49 +275,35 @@ impl Connection {
                     Error::permanent(format!("the catalog cannot be read: {error}"))
                 })?;
             if dependent.kind == Kind::View {
-                return Err(view_in_the_way(&dependent.title, column));
+                return Err(in_the_way(&dependent.title, column));
             }
             dependents.push(dependent);
         }
         Ok(dependents)
     }
 
-    async fn attach(&mut self, dependent: &Dependent, state: &mut State) -> Result<()> {
-        self.run("SAVEPOINT attach").await?;
-        for sql in &dependent.creation {
-            match self.run(sql).await {
-                Ok(()) => {}
-                Err(error) if error.is_retriable() => return Err(error),
-                Err(error) => {
-                    dependent.give_up(&error.message, state)?;
-                    self.run("ROLLBACK TO attach").await?;
-                    break;
-                }
+    async fn attach(&mut self, dependents: &[Dependent]) -> Result<()> {
+        for dependent in dependents {
+            for sql in &dependent.creation {
+                let outcome = self.run(sql).await;
+                outcome.map_err(|error| dependent.refusal(error))?;
             }
         }
-        self.run("RELEASE attach").await
+        Ok(())
     }
 
     async fn insert_staged(&mut self, layout: &TableLayout) -> Result<()> {
         // Somebody may have given a column a type of their own, such as an enum.
-        let mut names = Vec::new();
-        let mut values = Vec::new();
+        let mut casts = BTreeMap::new();
         for row in self.facts(COLUMNS, layout).await? {
-            let name = row[0].to_string();
-            if layout.columns.iter().any(|it| it.name == name) {
-                let quoted = self.sql.quoting.identifier(&name);
-                values.push(format!("{quoted}::{}", row[3]));
-                names.push(quoted);
-            }
+            casts.insert(row[0].to_string(), format!("::{}", row[3]));
         }
 
-        let [table, staging] = self.sql.both_names(layout);
-        let insert = format!(
-            "INSERT INTO {table} ({}) OVERRIDING SYSTEM VALUE SELECT {} FROM {staging}",
-            names.join(", "),
-            values.join(", ")
-        );
-        self.run(&insert).await
+        let cast = |column: &TargetColumn| casts.get(&column.name).cloned().unwrap_or_default();
+        for write in self.round.replacement(&self.sql, layout, cast) {
+            self.query(write).await?;
+        }
+        Ok(())
     }
 
     async fn alter_column(

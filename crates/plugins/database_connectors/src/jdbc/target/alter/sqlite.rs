@@ -3,11 +3,11 @@
 //! SQLite has no statement for another type or key. There, the table is built again with the
 //! columns, indexes and triggers that others have added. Views know it only by its name.
 
-use super::{Connection, Migration, Result, State, plain, view_in_the_way};
+use super::{Connection, Migration, Result, State, does_not_fit, in_the_way, plain};
 use connect_api::table_sink::TableLayout;
 use std::collections::BTreeMap;
 
-const COLUMNS: &str = "SELECT name, type FROM pragma_table_xinfo(?) ORDER BY cid";
+const COLUMNS: &str = "SELECT name, type, hidden FROM pragma_table_xinfo(?) ORDER BY cid";
 /// The table comes first.
 const DEFINITIONS: &str = "SELECT sql, type, name FROM sqlite_master \
     WHERE tbl_name = ? COLLATE NOCASE AND sql IS NOT NULL ORDER BY type <> 'table'";
@@ -24,13 +24,9 @@ impl Connection {
             .collect())
     }
 
-    pub(super) async fn alter_sqlite(
-        &mut self,
-        migration: &Migration,
-        next: &mut State,
-    ) -> Result<()> {
+    pub(super) async fn alter_sqlite(&mut self, migration: &Migration, next: &State) -> Result<()> {
         self.run("BEGIN IMMEDIATE").await?;
-        self.change_sqlite(migration, next).await?;
+        self.change_sqlite(migration, &next.layout).await?;
         self.query(next.write(&self.sql)).await?;
         self.run("COMMIT").await
     }
@@ -38,16 +34,14 @@ impl Connection {
     pub(super) async fn change_sqlite(
         &mut self,
         migration: &Migration,
-        next: &mut State,
+        layout: &TableLayout,
     ) -> Result<()> {
-        let layout = &next.layout.clone();
-
         // SQLite renames a column wherever it is used, so a rare name shows what depends on it.
         let mut dropped = Vec::new();
         for (number, name) in migration.dropped.iter().enumerate() {
             let marker = format!("_mainstem_dropped_{number}_");
             self.rename_column(layout, name, &marker).await?;
-            self.drop_dependents(name, &marker, next).await?;
+            self.check_unused(name, &marker).await?;
             dropped.push(marker);
         }
         for (old, new) in migration.renames() {
@@ -60,7 +54,7 @@ impl Connection {
         }
 
         if migration.needs_staged_rows() {
-            self.rebuild(&dropped, next).await?;
+            self.rebuild(&dropped, layout).await?;
         } else {
             for marker in dropped {
                 self.alter_table(layout, &format!("DROP COLUMN {marker}"))
@@ -70,32 +64,17 @@ impl Connection {
         Ok(())
     }
 
-    async fn drop_dependents(
-        &mut self,
-        column: &str,
-        marker: &str,
-        next: &mut State,
-    ) -> Result<()> {
+    async fn check_unused(&mut self, column: &str, marker: &str) -> Result<()> {
         let query = format!(
-            "SELECT sql, type, name FROM sqlite_master \
-             WHERE type <> 'table' AND instr(sql, '{marker}')"
+            "SELECT type, name FROM sqlite_master WHERE type <> 'table' AND instr(sql, '{marker}')"
         );
-        for row in self.query(plain(query)).await? {
-            let [sql, kind, name] = [0, 1, 2].map(|at| row[at].to_string());
-            let title = format!("the {kind} {name}");
-            if kind == "view" {
-                return Err(view_in_the_way(&title, column));
-            }
-
-            let removal = format!("DROP {kind} {}", self.sql.quoting.identifier(&name));
-            self.run(&removal).await?;
-            next.note_dropped(&title, &sql.replace(marker, column));
+        match self.query(plain(query)).await?.first() {
+            Some(row) => Err(in_the_way(&format!("the {} {}", row[0], row[1]), column)),
+            None => Ok(()),
         }
-        Ok(())
     }
 
-    async fn rebuild(&mut self, dropped: &[String], next: &mut State) -> Result<()> {
-        let layout = &next.layout.clone();
+    async fn rebuild(&mut self, dropped: &[String], layout: &TableLayout) -> Result<()> {
         let mut definitions = self.facts(DEFINITIONS, layout).await?.into_iter();
         let creation = definitions
             .next()
@@ -103,31 +82,49 @@ impl Connection {
             .unwrap_or_default();
 
         let mut columns = Vec::new();
+        let mut saved = Vec::from_iter(layout.key_columns().map(|it| it.name.clone()));
         let present = self.facts(COLUMNS, layout).await?;
         for (row, written) in present.iter().zip(list_items(&creation)) {
             let name = row[0].to_string();
             match layout.columns.iter().find(|it| it.name == name) {
                 Some(own) => columns.push(self.sql.column(layout, own)),
                 None if dropped.contains(&name) => {}
-                None => columns.push(written.to_owned()),
+                None => {
+                    columns.push(written.to_owned());
+                    let is_generated = row[2].to_string() != "0";
+                    saved.extend((!is_generated).then_some(name));
+                }
             }
         }
 
         let name = self.sql.name(&layout.name);
-        self.query(self.sql.drop_table(&name)).await?;
-        self.query(plain(self.sql.create_with_columns(&name, layout, &columns)))
-            .await?;
-        for write in self.sql.replace_rows(layout, self.round.quirks) {
-            self.query(write).await?;
+        let [table, _] = self.sql.both_names(layout);
+        let side = self.sql.quoting.table(&self.sql.own_name("old", layout));
+        let saved = self.sql.quoting.list(saved.iter().map(String::as_str));
+
+        let mut statements = vec![
+            format!("DROP TABLE {table}"),
+            self.sql.create_with_columns(&name, layout, &columns),
+        ];
+        if self.round.keeps_added_values {
+            statements.insert(
+                0,
+                format!("CREATE TABLE {side} AS SELECT {saved} FROM {table}"),
+            );
+            statements.push(format!(
+                "INSERT INTO {table} ({saved}) SELECT {saved} FROM {side}"
+            ));
+            statements.push(format!("DROP TABLE {side}"));
         }
+        for sql in &statements {
+            self.run(sql).await?;
+        }
+        self.replace_rows(layout).await?;
 
         for row in definitions {
-            let sql = row[0].to_string();
-            match self.run(&sql).await {
-                Ok(()) => {}
-                Err(error) if error.is_retriable() => return Err(error),
-                Err(_) => next.note_dropped(&format!("the {} {}", row[1], row[2]), &sql),
-            }
+            let title = format!("the {} {}", row[1], row[2]);
+            let outcome = self.run(&row[0].to_string()).await;
+            outcome.map_err(|error| does_not_fit(&title, error))?;
         }
         Ok(())
     }
