@@ -212,8 +212,13 @@ def test_a_ranking_becomes_upserts_and_responses_name_surprises(dev):
     ]:
         sink(dev, name, query.format(before))
         wider = query.replace("SELECT", "SELECT 1 AS one,").replace("BY 1", "BY 2")
-        assert "can be missing" not in sink(dev, name, wider.format(before))
-        assert "can be missing" in sink(dev, name, query.format(after))
+        dev.query(f"FLUSH {name}")
+        sink(dev, name, wider.format(before))
+
+        dev.query(f"FLUSH {name}")
+        with pytest.raises(psycopg.Error, match="other windows or another interval"):
+            sink(dev, name, query.format(after))
+        assert "missing or repeated" in sink(dev, name, query.format(after), ", accept_loss = true")
 
     assert "ORDER BY has no effect" in sink(dev, "sorted", "SELECT * FROM plays ORDER BY at")
     assert "ORDER BY" not in sink(dev, "first", "SELECT * FROM plays ORDER BY at LIMIT 1")
