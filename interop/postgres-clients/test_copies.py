@@ -91,6 +91,23 @@ def test_tables_and_views_have_the_rows_of_their_present_definitions(dev, pair):
         first.query("DROP TABLE declared")
 
 
+def test_a_new_table_does_not_replace_what_a_dropped_view_has_looked_up(dev):
+    table = "CREATE TABLE rates (id int PRIMARY KEY, rate int)"
+    view = """CREATE MATERIALIZED VIEW rated AS SELECT rate FROM charges
+        JOIN rates FOR SYSTEM_TIME AS OF PROCTIME() USING (id)"""
+    dev.query("CREATE SOURCE charges (id int) FROM WEBHOOK")
+    dev.query(table)
+    dev.query("INSERT INTO rates VALUES (1, 10)")
+    fetch(dev.addresses["sql"] + "/sources/charges", {"id": 1})
+    dev.query(view)
+
+    dev.query("DROP TABLE rates CASCADE")
+    dev.query(table)
+    dev.query("INSERT INTO rates VALUES (1, 20)")
+    with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match="cannot resume"):
+        dev.query(view)
+
+
 class Shop:
     """A server with a table, a view and a source that have the same rows, and each an index."""
 

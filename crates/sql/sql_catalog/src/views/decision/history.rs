@@ -200,7 +200,7 @@ pub(super) fn expired_records(new: &NewView, extents: &[Extent]) -> Option<Strin
         })
     };
 
-    for before in earlier.filter(|it| !is_captured(&it.topic)) {
+    for before in earlier.filter(|it| !is_captured(&it.topic) && !is_new_table(new, &it.topic)) {
         let Some(now) = extents.iter().find(|it| it.topic == before.topic) else {
             continue;
         };
@@ -220,6 +220,25 @@ pub(super) fn expired_records(new: &NewView, extents: &[Extent]) -> Option<Strin
         ));
     }
     None
+}
+
+/// Whether somebody has dropped the table with this topic, and created another in its place. The
+/// view had no more of it than its rows, which the drop has given up, unless it has looked them up.
+fn is_new_table(new: &NewView, topic: &str) -> bool {
+    let Some(previous) = &new.previous else {
+        return false;
+    };
+    let table_in = |sources: &[ViewSource]| {
+        sources.iter().find_map(|source| match source {
+            ViewSource::Table(table) if source.topic() == topic => Some(table.id.clone()),
+            _ => None,
+        })
+    };
+
+    let mut looked_up = previous.plan.looked_up_sources().into_iter();
+    let was_looked_up = looked_up.any(|it| previous.sources[it].topic() == topic);
+    let ids = table_in(&previous.sources).zip(table_in(&new.sources));
+    !was_looked_up && ids.is_some_and(|(before, now)| before != now)
 }
 
 /// A lookup has paired each row with a table's row of that time, which no topic keeps.
