@@ -83,7 +83,7 @@ def test_a_wider_column_does_not_block_an_unchanged_file(pg: Source, tmp_path: P
     pg.run("UPDATE orders SET rate = 2; ALTER TABLE orders ALTER rate TYPE numeric(6, 4)")
     pg.flush()
     assert json.loads(deploy(pg, tmp_path, text))["changes"] == []
-    assert pg.platform.run(f"TABLE {pg.name}_rates") == [(1,)]
+    assert pg.platform.run(f"TABLE {pg.name}_rates") == [("1.000",)]
 
 
 def test_a_column_that_returns_prices_only_later_events(pg: Source) -> None:
@@ -100,10 +100,11 @@ def test_a_column_that_returns_prices_only_later_events(pg: Source) -> None:
 
     pg.run("ALTER TABLE orders ADD rate numeric(4, 3) DEFAULT 7")
     until("the sink", lambda: not sql.error(f"FLUSH {sink}"))
-    assert sql.run(f"SELECT rate::numeric FROM topics.{sink} ORDER BY 1") == [(1,), (7,)]
+    rates = sql.run(f"SELECT rate::numeric FROM topics.{sink} ORDER BY 1")
+    assert rates == [("1.000",), ("7.000",)]
 
     assert "was dropped" in sql.error(f"FLUSH {view}")
-    assert sql.run(f"TABLE {view}") == [(1,)]
+    assert sql.run(f"TABLE {view}") == [("1.000",)]
     assert "looked up" in sql.error(f"CREATE OR REPLACE MATERIALIZED VIEW {view} AS {query}")
 
     # A stopped view would fail each later FLUSH.
