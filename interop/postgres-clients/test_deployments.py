@@ -511,6 +511,16 @@ class TestEverydayFiles:
             run(*plan)
         assert "public.region" in run(*plan, "--define", "region=eu")
 
+        # Such a sink would pass over all events, and no correction would bring them back.
+        path.write_text(
+            """CREATE SOURCE visits (region text) FROM KAFKA;
+            CREATE SINK regional FROM (SELECT * FROM visits WHERE region = '${region}')
+              INTO KAFKA (topic = 'regional');"""
+        )
+        with pytest.raises(CommandError, match=r"variable \$\{region\} has no value"):
+            run(*plan)
+        assert "regional" in run(*plan, "--define", "region=eu")
+
     def test_what_was_done_at_the_prompt_stays(self, dev: Dev, tmp_path: Path) -> None:
         file = Deployment(
             dev.addresses["sql"],

@@ -24,6 +24,15 @@ pub(super) fn undefined_variable(
     })
 }
 
+/// Returns the part of a `CREATE SINK` that precedes its target.
+pub(super) fn before_target(statement: &str) -> &str {
+    let tokens = tokenize(statement).unwrap_or_default();
+    let into = tokens
+        .iter()
+        .rfind(|it| it.kind == TokenKind::Word && it.text == "into");
+    into.map_or(statement, |it| &statement[..it.start])
+}
+
 /// Whether two texts of PostgreSQL's dialect differ only in spaces, comments and the case of words.
 pub(super) fn is_same_sql(one: &str, other: &str) -> bool {
     let tokens = |text| -> Option<Vec<(TokenKind, String)>> {

@@ -13,7 +13,7 @@ mod views;
 
 use super::{
     PlannedChange, Report, Request, Verb,
-    file::{digest, located, refuse_search_path, undefined_variable},
+    file::{before_target, digest, located, refuse_search_path, undefined_variable},
     steps::{Action, Step},
 };
 use crate::routing::{Route, Router};
@@ -38,7 +38,10 @@ use sql_statements::statements::{
     scope::{Client, Scope},
     upward_rebuilds::after_swaps,
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 const MAX_STATEMENTS: usize = 5000;
 const MAX_NAME_BYTES: usize = 200;
@@ -226,7 +229,7 @@ impl<'a> Planner<'a> {
         match self.route(piece)? {
             Route::Postgres(PostgresStatement::Definition(request)) => match &request.statement {
                 Statement::Change(change) => {
-                    refuse_undefined(undefined.as_deref(), change)?;
+                    refuse_undefined(piece, change, &self.client.session.variables)?;
                     self.object(&request.text, change)?;
                 }
                 _ => return Err(no_declaration()),
@@ -371,12 +374,17 @@ pub(super) fn label_of(view: &Relation) -> String {
 
 /// A forgotten variable would change a result. Only the options of connectors have templates of the
 /// same form, such as `${topic}`.
-fn refuse_undefined(variable: Option<&str>, change: &Change) -> Result<()> {
-    let may_have_templates = matches!(
-        change,
-        Change::CreateSink(_) | Change::CreateDatabaseSource(_)
-    );
-    let Some(name) = variable.filter(|_| !may_have_templates) else {
+fn refuse_undefined(
+    statement: &str,
+    change: &Change,
+    variables: &BTreeMap<String, String>,
+) -> Result<()> {
+    let without_templates = match change {
+        Change::CreateDatabaseSource(_) => return Ok(()),
+        Change::CreateSink(_) => before_target(statement),
+        _ => statement,
+    };
+    let Some(name) = undefined_variable(without_templates, variables) else {
         return Ok(());
     };
 
