@@ -267,6 +267,27 @@ def test_a_compacted_topic_needs_a_key_or_an_envelope(dev):
     dev.query(exported)
 
 
+def test_no_view_or_sink_reads_a_compacted_topic_by_its_bare_name(dev):
+    dev.command("topic", "create", "tenants", "--partitions=1", "--config=cleanup.policy=compact")
+    send(dev, "tenants", {"city": "Bern"}, {"city": "Lyon"}, key="bob")
+    dev.query("CREATE VIEW tenant_cities AS SELECT city FROM tenants")
+
+    for statement in [
+        "CREATE MATERIALIZED VIEW tenant_count AS SELECT count(*) FROM tenants",
+        "CREATE MATERIALIZED VIEW tenant_count AS SELECT count(*) FROM tenant_cities",
+        "CREATE SINK tenant_copy FROM tenants INTO KAFKA (topic = 'tenant_copy')",
+    ]:
+        with pytest.raises(psycopg.Error, match=r"tenants is compacted.*no source declares"):
+            dev.query(statement)
+
+    # Both ways that the hint names work.
+    dev.query("DROP VIEW tenant_cities")
+    dev.query("CREATE MATERIALIZED VIEW tenant_moves AS SELECT count(*) FROM topics.tenants")
+    dev.query("CREATE SOURCE tenants (*, PRIMARY KEY (id)) FROM KAFKA")
+    dev.query("CREATE MATERIALIZED VIEW tenant_count AS SELECT count(*) FROM tenants")
+    assert dev.query("SELECT * FROM tenant_moves, tenant_count") == [(2, 1)]
+
+
 def test_a_key_that_contradicts_its_value_is_bad_and_never_advises_compaction(dev):
     create = "CREATE SOURCE orders (id int PRIMARY KEY) FROM KAFKA"
     send(dev, "orders", {"id": 1}, {"id": 2}, key="7")

@@ -18,6 +18,7 @@
 //!    `sql_relations::view_swaps`, and writes the command that swaps them. The first one counts.
 pub mod choice_warnings;
 pub mod commit;
+mod compacted_topics;
 pub mod connectors;
 pub mod database_sources;
 pub mod directory;

@@ -2,7 +2,7 @@
 //!
 //! Topics are named only now, because tools create a view under a temporary name and rename it.
 use super::{
-    connectors,
+    compacted_topics, connectors,
     naming::topic_names,
     returning_views,
     scope::{Client, Scope},
@@ -294,6 +294,9 @@ pub fn define(
     };
     if withholds_table(&view, &compiled.plan, stored.map(|it| &**it)) {
         options.skips_errors = false;
+    }
+    if !view.is_frozen_table() {
+        compacted_topics::check_inputs(scope, &compiled.sources, stored.map(|it| &**it))?;
     }
 
     if let Some(old) = replaced.and_then(|it| it.definition()) {
