@@ -418,6 +418,33 @@ def test_omitted_formats_follow_the_topics(topics):
     assert decode(topics.output("large")[-1].value(), context("large")) == {"id": 1, "amount": 0}
 
 
+@pytest.mark.parametrize(
+    ("name", "query", "is_whole"),
+    [
+        ("listed", "SELECT id FROM {0}", False),
+        ("above", "SELECT * FROM (SELECT id FROM {0}) t", False),
+        ("below", "SELECT id FROM (SELECT * FROM {0}) t", False),
+        ("common", "WITH {0} AS (SELECT id FROM {0}) TABLE {0}", False),
+        ("branch", "TABLE {0} UNION ALL SELECT id FROM {0} WHERE id < 0", False),
+        ("narrowed", "TABLE {0}_listed", False),
+        ("starred", "WITH w AS (TABLE {0}_starred) SELECT t.* FROM w t", True),
+    ],
+)
+def test_a_later_field_passes_only_through_stars(topics, name, query, is_whole):
+    name = f"users_{name}"
+    topics.create(name, 1)
+    topics.send(name, (None, b'{"id":1}'))
+    topics.run(f"CREATE SOURCE {name} FROM KAFKA")
+    topics.run(f"CREATE VIEW {name}_listed AS SELECT id FROM {name}")
+    topics.run(f"CREATE VIEW {name}_starred AS SELECT * FROM {name}")
+    topics.sink(f"{name}_out", query.format(name))
+
+    topics.send(name, (None, b'{"id":2,"email":"ada@example.com"}'))
+    last = json.loads(topics.output(f"{name}_out")[-1].value())
+    assert last["id"] == 2
+    assert ("email" in last) == is_whole
+
+
 def test_whole_records_of_protobuf_keep_their_field_numbers(topics, dev):
     topics.create("payments", 1)
     send_orders(topics, "payments", Protobuf(dev.addresses["registry"]), range(2))

@@ -15,6 +15,7 @@ mod masking;
 mod parser;
 mod primary;
 mod query;
+mod stars;
 pub(crate) mod tree;
 mod type_name;
 mod window;
@@ -24,6 +25,7 @@ pub(crate) use event_time::window_hint;
 pub use keywords::{quote_identifier, reserved_words};
 pub use lexer::{Token, TokenKind, tokenize};
 pub use masking::without_literals;
+pub use stars::starred_relations;
 
 use crate::{Catalog, Result, Type};
 use parser::Parser;

@@ -12,7 +12,7 @@ use query::{
 use sql_catalog::{
     catalog::{
         definition::{TableInput, ViewSource},
-        relation::{Input, Relation, Target, ViewColumn, ViewQuery},
+        relation::{Input, Relation, RelationId, Target, ViewColumn, ViewQuery},
     },
     views::{
         options::{LOOKUP_TIMEOUT, ViewOptions},
@@ -246,6 +246,10 @@ impl Execution {
         let mut sql = format!("TABLE {}", view.catalog_name());
         let mut columns = view.table().columns;
         if let Some(sink) = view_options.sink.as_ref().filter(|it| it.passes_values()) {
+            if sink.passes_values_unasked() {
+                self.require_stars(view, &catalog, &mut BTreeSet::new())?;
+            }
+
             let whole = WholeRecordQuery {
                 relation: view.catalog_name().to_string(),
                 columns: &columns,
@@ -322,6 +326,31 @@ impl Execution {
             sources,
             enum_orders: self.bind_collations(view, context)?.enum_orders,
         })
+    }
+
+    /// Fails if a query, or a plain view that it passes on, lists its columns. Even a list of all
+    /// present ones leaves out the fields that producers add later.
+    fn require_stars(
+        &self,
+        view: &Relation,
+        catalog: &dyn Catalog,
+        seen: &mut BTreeSet<RelationId>,
+    ) -> Result<()> {
+        let Some(paths) = query::starred_relations(&view.query.text, catalog)? else {
+            let message = format!("{} lists its columns", view.full_name());
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        };
+
+        for input in &view.query.inputs {
+            if paths.iter().any(|it| it.last() == Some(&input.name))
+                && let Some(below) = self.engine.objects().by_target(&input.target)
+                && below.is_plain()
+                && seen.insert(below.id)
+            {
+                self.require_stars(below, catalog, seen)?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether a source has got a column only after a query, or a plain view below it, was written.
