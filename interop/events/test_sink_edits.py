@@ -181,10 +181,11 @@ def test_a_sink_that_returns_or_is_renamed_repeats_no_event(orders, query):
     assert [it["id"] for it in orders.output()] == [1, 2, 3]
 
 
-def test_a_file_renames_a_sink(orders, tmp_path):
+def test_a_file_renames_its_sinks(orders, tmp_path):
     def apply(sink, *flags):
         path = tmp_path / f"{orders.name}.sql"
         text = f"CREATE SINK {{0}}_{sink} FROM {{0}} INTO KAFKA (topic = '{{0}}_out');"
+        text += f"CREATE SINK {{0}}_{sink}2 FROM {{0}} INTO KAFKA (topic = '{{0}}_second');"
         path.write_text(text.replace("{0}", orders.name))
         run(MAINSTEM, "sql", "apply", path, *flags, "--url", orders.dev.addresses["sql"])
 
@@ -197,6 +198,9 @@ def test_a_file_renames_a_sink(orders, tmp_path):
     apply("renamed", "--prune")
     orders.send(2, 0, 0)
     assert [it["id"] for it in orders.output("renamed")] == [1, 2]
+
+    orders.query("FLUSH {0}_renamed2")
+    assert len(read(orders.dev.addresses["kafka"], f"{orders.name}_second")) == 2
 
 
 def test_a_dropped_sink_deletes_no_later_topic_of_the_same_name(orders):

@@ -44,9 +44,11 @@ impl Planner<'_> {
     fn abandoned_sinks(&self) -> Vec<Arc<Relation>> {
         let is_abandoned = |view: &&Arc<Relation>| {
             let label = label_of(view);
+            // The successor of an earlier statement has its id, but another name.
+            let present = self.engine.objects().relations.get(&view.id);
             self.stored.members.iter().any(|it| it.label == label)
                 && self.members.iter().all(|it| it.label != label)
-                && self.engine.objects().relations.contains_key(&view.id)
+                && present.is_some_and(|it| it.full_name() == view.full_name())
         };
         let relations = self.committed.objects().relations.values();
         let sinks = relations.filter(|it| it.is_unlisted() && it.emits());
