@@ -72,6 +72,20 @@ def test_the_state_outlasts_its_records(orders, query, column, expected):
     assert [it[column] for it in orders.output()] == expected
 
 
+@pytest.mark.parametrize("more", ["", "note text, "])
+def test_a_total_outlasts_the_drop_of_its_source(orders, more):
+    orders.sink("SELECT id, sum(cents) FROM {0} GROUP BY id")
+    orders.send(1, 100, 0)
+    orders.expire()
+
+    orders.query("DROP SOURCE {0} CASCADE")
+    # The sink must have stopped, as it has when a tool comes back after a while.
+    until(lambda: "WAITING" in str(orders.query("DESCRIBE SINK {0}_out")))
+    orders.query(f"CREATE SOURCE {{0}} ({more}{COLUMNS}) FROM KAFKA")
+    orders.send(1, 1, 60)
+    assert [it["sum"] for it in orders.output()] == [100, 101]
+
+
 def test_first_rows_get_another_column(orders):
     orders.sink(ONCE)
     orders.send(1, 100, 0)

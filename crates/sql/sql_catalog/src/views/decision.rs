@@ -187,10 +187,11 @@ impl<'a> Decider<'a, '_> {
             DefinitionKind::Member { family, .. } => (true, family.owner != new.relatives.owner),
             _ => (false, false),
         };
+        let follows_drop = new.dropped_at_ms.is_some() || new.has_lacked_input;
         let wants_state = facts.previous_runs
             || new.options.accepts_history
             || previous.max_state_bytes != new.options.max_state_bytes
-            || (protects_history && (new.dropped_at_ms.is_some() || is_handed_over));
+            || (protects_history && (follows_drop || is_handed_over));
 
         // A family has one owner, and a limit should cover the tables. Neither is worth a history.
         let should_leave = is_handed_over || (is_member && new.options.max_state_bytes.is_some());

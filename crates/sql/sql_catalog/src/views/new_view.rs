@@ -73,6 +73,8 @@ pub struct NewView {
     pub was_paused: bool,
     /// Whether the previous one has paused for this statement of a file.
     pub was_awaited: bool,
+    /// Whether the previous one is a sink that has stopped because its input was dropped.
+    pub has_lacked_input: bool,
 }
 
 impl NewView {

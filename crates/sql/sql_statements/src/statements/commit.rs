@@ -331,6 +331,7 @@ pub fn define(
         has_same_text: replaced.is_some_and(|it| it.latest_query().text == view.query.text),
         settings,
         was_awaited: running.is_some_and(|it| is_awaited(scope, committed, it)),
+        has_lacked_input: replaced.is_some_and(|it| it.awaited_input().is_some()),
         was_paused: running.is_some_and(|it| scope.objects().changed_input(it).is_some()),
         plan: compiled.plan,
         plan_for_stored_state: compiled.plan_for_stored_state,

@@ -280,6 +280,7 @@ pub(super) fn sql(query: &str) -> NewView {
         settings: HistorySettings::default(),
         was_paused: false,
         was_awaited: false,
+        has_lacked_input: false,
     }
 }
 
