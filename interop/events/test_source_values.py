@@ -48,3 +48,17 @@ def test_an_inferred_date_holds_no_time_of_day(dev):
     with pytest.raises(psycopg.DataError, match="do not fit their source"):
         flushed(dev, "last_stay")
     assert dev.query("SELECT max(day) FROM cut_stays") == [(date(2026, 2, 1),)]
+
+
+def test_the_next_read_of_a_view_follows_a_skip(dev):
+    dev.produce("readings", ['{"n": 1}'])
+    dev.query("CREATE SOURCE readings (n int) FROM KAFKA")
+    dev.query("CREATE MATERIALIZED VIEW reading_sum AS SELECT sum(n) FROM readings")
+
+    for total in range(2, 5):
+        dev.produce("readings", ['{"n": "none"}', '{"n": 1}'])
+        with pytest.raises(psycopg.DataError, match="do not fit their source"):
+            flushed(dev, "reading_sum")
+
+        dev.query("ALTER SOURCE readings SKIP BAD RECORDS")
+        assert dev.query("TABLE reading_sum") == [(total,)]

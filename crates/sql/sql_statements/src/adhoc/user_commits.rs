@@ -21,7 +21,7 @@ pub(crate) struct CommitNumber(u64);
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Changed {
     Table(TableId),
-    /// `DELETE` has removed groups from this materialized view.
+    /// `DELETE` has removed groups from this materialized view, or this source skips other records.
     View(RelationId),
 }
 

@@ -10,6 +10,7 @@ use super::{
     sink_formats::NewSink,
     sink_topics, source_flush, upward_rebuilds,
 };
+use crate::adhoc::user_commits::Changed;
 use incremental::ViewPlan;
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
@@ -122,6 +123,7 @@ pub(super) fn commit_below_readers(
         .wait(write)
         .map_err(|error| error.with_hint("The transaction may have taken effect."))??;
     *client.control.temporary_views.lock() = scope.objects().temporary_views();
+    note_skips(client, committed.objects(), scope.objects());
     for edit in edits.iter().filter(|it| !it.statement.is_empty()) {
         client
             .access
@@ -175,6 +177,23 @@ fn check_topic_stays(view: &Relation, edits: &[Edit]) -> Result<()> {
         format!("this transaction deletes the topic of {}", view.full_name()),
     )
     .with_hint("Commit the DROP first."))
+}
+
+/// Lets the next read of a view wait until that has skipped the bad records of its source. It would
+/// otherwise repeat the advice that its user has just followed.
+fn note_skips(client: &Client, committed: &Objects, edited: &Objects) {
+    for (relation, source) in edited.sources() {
+        let earlier = committed.relations.get(&relation.id);
+        let has_other_choice = earlier.and_then(|it| it.source()).is_some_and(|it| {
+            it.skipped != source.skipped || it.skips_errors != source.skips_errors
+        });
+
+        if has_other_choice {
+            let user = client.access.caller.principal();
+            let commits = &client.runner.user_commits;
+            commits.note_commit(user, [Changed::View(relation.id)]);
+        }
+    }
 }
 
 /// A server builds an index for its first reader at the latest. This one begins at once.
