@@ -62,3 +62,13 @@ def test_the_next_read_of_a_view_follows_a_skip(dev):
 
         dev.query("ALTER SOURCE readings SKIP BAD RECORDS")
         assert dev.query("TABLE reading_sum") == [(total,)]
+
+
+def test_an_integer_takes_a_whole_number_with_a_point(dev):
+    dev.produce("counts", ['{"n": 20.0, "more": [-3.00]}'])
+    dev.query("CREATE SOURCE counts (n int, more bigint[]) FROM KAFKA")
+    assert dev.query("TABLE counts") == [(20, [-3])]
+
+    dev.produce("counts", ['{"n": 20.05}'])
+    with pytest.raises(psycopg.DataError, match=r"20\.05"):
+        dev.query("TABLE counts")

@@ -91,6 +91,13 @@ pub(super) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) ->
         ))),
         // A JDBC source pads a `numeric` that declares no scale.
         (Json::Number(digits), Type::Numeric) => parse(without_padding(digits)),
+        // Programs that hold all numbers as floats write a whole one as 20.0.
+        (Json::Number(digits), Type::Int2 | Type::Int4 | Type::Int8)
+            if let Some((whole, fraction)) = digits.split_once('.')
+                && fraction.bytes().all(|it| it == b'0') =>
+        {
+            parse(whole)
+        }
         (Json::Number(digits), _) => parse(digits),
         (Json::Object(_), _)
             if conventions == Conventions::Protobuf
