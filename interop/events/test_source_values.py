@@ -72,3 +72,8 @@ def test_an_integer_takes_a_whole_number_with_a_point(dev):
     dev.produce("counts", ['{"n": 20.05}'])
     with pytest.raises(psycopg.DataError, match=r"20\.05"):
         dev.query("TABLE counts")
+
+
+def test_the_minutes_of_a_java_pattern_replace_no_month(dev):
+    with pytest.raises(psycopg.DataError, match="month twice"):
+        dev.query("SELECT to_timestamp('2027-01-02 10:11:12', 'yyyy-MM-dd HH:mm:ss')")

@@ -12,6 +12,7 @@ const MAX_DIGITS: usize = 9;
 
 pub(super) fn parse(call: &Call<'_>, text: &str, template: &str) -> Result<Value> {
     let items = parse_template(template)?;
+    refuse_second_month(&items)?;
 
     let mut reader = Reader::new(text);
     for (index, item) in items.iter().enumerate() {
@@ -37,6 +38,26 @@ pub(super) fn parse(call: &Call<'_>, text: &str, template: &str) -> Result<Value
         None => call.zone().to_instant(local),
     };
     Ok(Value::Timestamp(instant))
+}
+
+/// In the patterns of Java and Flink, `mm` are the minutes. Here they would replace the month.
+fn refuse_second_month(items: &[Item<'_>]) -> Result<()> {
+    let is_month = |item: &&Item<'_>| matches!(item.keyword, "MM" | "MON" | "MONTH");
+    let Some(second) = items
+        .iter()
+        .filter(is_month)
+        .skip(1)
+        .find(|it| it.keyword == "MM")
+    else {
+        return Ok(());
+    };
+
+    let text = second.text;
+    let error = error!(
+        INVALID_DATETIME_FORMAT,
+        "the template has the month twice, the second time as \"{text}\""
+    );
+    Err(error.with_hint("Write minutes as MI, as in 'YYYY-MM-DD HH24:MI:SS'."))
 }
 
 /// How the hours in the text are counted.
