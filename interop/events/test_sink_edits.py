@@ -86,6 +86,19 @@ def test_a_total_outlasts_the_drop_of_its_source(orders, more):
     assert [it["sum"] for it in orders.output()] == [100, 101]
 
 
+def test_a_flush_waits_for_the_view_that_has_taken_the_place_of_an_input(orders):
+    view = "CREATE MATERIALIZED VIEW {0}_%s AS SELECT id, %s AS edition FROM {0} GROUP BY id"
+    orders.send(1, 0, 0)
+    orders.query(view % ("model", 1))
+    orders.sink("TABLE {0}_model")
+
+    orders.query(view % ("next", 2))
+    orders.query("ALTER MATERIALIZED VIEW {0}_model RENAME TO {0}_backup")
+    orders.query("ALTER MATERIALIZED VIEW {0}_next RENAME TO {0}_model")
+    orders.query("DROP MATERIALIZED VIEW {0}_backup CASCADE")
+    assert orders.output()[-1]["edition"] == 2
+
+
 def test_first_rows_get_another_column(orders):
     orders.sink(ONCE)
     orders.send(1, 100, 0)

@@ -150,8 +150,24 @@ pub(super) fn flush(client: &Client, only: Option<&Relation>) -> Result<()> {
         }
     }
 
-    await_rebuilds(client, &Vec::from_iter(views.into_keys()))?;
+    let ids = Vec::from_iter(views.into_keys());
+    await_rebuilds(client, &ids)?;
+    await_swaps(client, &ids)?;
     outcome
+}
+
+/// Waits for the rebuilds that this server has begun. A sink whose input has returned is no longer
+/// outdated then, but its earlier generation runs until the swap.
+fn await_swaps(client: &Client, views: &[RelationId]) -> Result<()> {
+    let is_rebuilding = |id: &RelationId| {
+        let rebuilds = client.relations.connectors.sources.rebuilds.lock();
+        rebuilds.get(id).is_some_and(|it| it.outcome.is_none())
+    };
+
+    while views.iter().any(is_rebuilding) {
+        client.control.wait(sleep(CHECK_INTERVAL))?;
+    }
+    Ok(())
 }
 
 /// Waits until the servers have rebuilt those of some views that are outdated, or have given up.
