@@ -197,7 +197,7 @@ def test_a_sink_that_returns_or_is_renamed_repeats_no_event(orders, query):
     orders.send(2, 0, 0)
     orders.query(create % "out")
     orders.output()
-    orders.query("DROP SINK {0}_out; " + create % "renamed")
+    orders.query("DROP SINK {0}_out; " + create.replace("SELECT", "select /**/") % "renamed")
     orders.send(3, 0, 0)
     assert [it["id"] for it in orders.output("renamed")] == [1, 2, 3]
 

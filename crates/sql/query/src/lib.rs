@@ -38,7 +38,7 @@ pub use sql_values::{
 };
 pub use statement::{Cursor, STACK_BYTES, Statement, prepare};
 pub use syntax::{
-    Token, TokenKind, definition, parse_type, quote_identifier, reserved_words, starred_relations,
+    Token, TokenKind, definition, is_same_sql, parse_type, quote_identifier, reserved_words, starred_relations,
     tokenize, without_literals,
 };
 

@@ -23,7 +23,7 @@ pub(crate) mod write;
 
 pub(crate) use event_time::window_hint;
 pub use keywords::{quote_identifier, reserved_words};
-pub use lexer::{Token, TokenKind, tokenize};
+pub use lexer::{Token, TokenKind, is_same_sql, tokenize};
 pub use masking::without_literals;
 pub use stars::starred_relations;
 

@@ -33,20 +33,6 @@ pub(super) fn before_target(statement: &str) -> &str {
     into.map_or(statement, |it| &statement[..it.start])
 }
 
-/// Whether two texts of PostgreSQL's dialect differ only in spaces, comments and the case of words.
-pub(super) fn is_same_sql(one: &str, other: &str) -> bool {
-    let tokens = |text| -> Option<Vec<(TokenKind, String)>> {
-        Some(
-            tokenize(text)
-                .ok()?
-                .into_iter()
-                .map(|it| (it.kind, it.text))
-                .collect(),
-        )
-    };
-    tokens(one).is_some_and(|one| Some(one) == tokens(other))
-}
-
 pub(crate) fn digest(text: &str) -> String {
     let hash = ring::digest::digest(&SHA256, text.as_bytes());
     format!(

@@ -49,6 +49,20 @@ const MAX_TOKENS: usize = 1_000_000;
 const MAX_NAME_BYTES: usize = 1000;
 const MAX_OPERATOR_BYTES: usize = 63;
 
+/// Whether two texts differ only in spaces, comments and the case of words.
+pub fn is_same_sql(one: &str, other: &str) -> bool {
+    let tokens = |text| -> Option<Vec<(TokenKind, String)>> {
+        Some(
+            tokenize(text)
+                .ok()?
+                .into_iter()
+                .map(|it| (it.kind, it.text))
+                .collect(),
+        )
+    };
+    tokens(one).is_some_and(|one| Some(one) == tokens(other))
+}
+
 /// Returns the tokens of a text, without its comments.
 pub fn tokenize(text: &str) -> Result<Vec<Token>> {
     let mut tokens = Vec::<Token>::new();

@@ -1,8 +1,7 @@
 //! Plans the statements of PostgreSQL's dialect, and itself those whose objects have no rows.
 use super::{Planner, Verb, no_declaration};
-use crate::deployment::file::is_same_sql;
 use postgres_wire::PUBLIC;
-use query::{
+use query::{is_same_sql, 
     Error, Result, SqlState,
     definition::{
         Alteration, Change, CreateFunction, CreateIndex, Existing, Grant, Kind, Name, SqlFunction,

@@ -5,10 +5,10 @@
 //! that changes the columns. That also holds if its old query is still valid, because the file may
 //! have given the name of a column to another one.
 use super::{Action, Planner, Verb, label_of, objects::qualified};
-use crate::{deployment::file::is_same_sql, routing::Route};
+use crate::routing::Route;
 use ksql::request::script::zone_of;
 use postgres_wire::codes;
-use query::{
+use query::{is_same_sql, 
     Error, Result,
     definition::{Change, CreateView, Existing, Kind, SinkInput, Statement},
 };

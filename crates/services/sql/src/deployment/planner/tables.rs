@@ -1,7 +1,7 @@
 //! Plans the relations that have a list of columns: stored tables, and sources over topics.
 use super::{Action, Planner, Verb};
-use crate::deployment::{TEST_INPUT, file::is_same_sql};
-use query::{
+use crate::deployment::TEST_INPUT;
+use query::{is_same_sql, 
     Error, Result, SqlState,
     definition::{
         Alteration, Change, CreateSource, CreateTable, Existing, Kind, OptionValue, SourceSystem,

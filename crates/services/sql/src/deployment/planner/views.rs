@@ -1,7 +1,7 @@
 //! Plans the relations that a query defines.
 use super::{Action, Planner, Verb};
-use crate::deployment::{file::is_same_sql, inheritance::TOPIC};
-use query::{
+use crate::deployment::inheritance::TOPIC;
+use query::{is_same_sql, 
     Result,
     definition::{Change, CreateView, Existing, Kind},
 };

@@ -1,7 +1,7 @@
 //! Lets a new sink take the place of one that is dropped, or that has only outlasted its input.
 use super::Editor;
 use postgres_wire::codes;
-use query::{
+use query::{is_same_sql, 
     Error, Result,
     definition::{CreateSink, Existing, Kind, Name},
 };
@@ -121,10 +121,7 @@ impl Editor<'_> {
     ) -> Result<Option<DroppedSink>> {
         let client = self.scope.client;
         let has_same_name = |it: &DroppedSink| it.view.full_name() == view.full_name();
-        let has_same_query = |it: &DroppedSink| {
-            let words = it.view.latest_query().text.split_whitespace();
-            words.eq(view.query.text.split_whitespace())
-        };
+        let has_same_query = |it: &DroppedSink| is_same_sql(&it.view.latest_query().text, &view.query.text);
 
         let mut candidates = self.sinks_that_can_return(view);
         candidates.retain(|it| has_same_target(it) && (has_same_name(it) || has_same_query(it)));
