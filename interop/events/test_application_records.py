@@ -491,6 +491,16 @@ def test_a_filter_of_a_keyed_source_keeps_its_schema(topics):
         else:
             assert json.loads(record.value())["age"] == 36
 
+    # It moves on to a later version with the options that the warning names.
+    fields = [("city", "string"), ("age", "long")]
+    value = topics.register("members-value", *fields) + avro_bytes(*fields, city="Bern", age=2**40)
+    options = "schema = 'members-value', schema_version = 2"
+    assert options in topics.run("CREATE OR REPLACE SOURCE members (*, PRIMARY KEY (who)) FROM KAFKA")
+    topics.sink("adults", "SELECT * FROM members WHERE age > 17", options)
+    topics.send("members", (b"ada", value))
+    last = topics.output("adults")[-1]
+    assert (last.key(), last.value()) == (b"ada", value)
+
 
 def test_a_sink_warns_if_its_source_changes_a_type_that_it_writes(topics):
     fields = [("id", "int"), ("at", "long")]

@@ -40,9 +40,9 @@ impl ViewCreator<'_> {
                 let found = resolve(&*registry, option, choice)?;
                 if let Some(kept) = kept.as_ref().filter(|it| it.version != found.version) {
                     warnings.push(format!(
-                        "the sink into the topic {topic} keeps {kept}; for the latest one, add \
-                         {option}_version = {}",
-                        found.version
+                        "the sink into the topic {topic} keeps {kept}; for the latest one, give it \
+                         {option} = '{}', {option}_version = {}",
+                        found.subject, found.version
                     ));
                 }
                 choice.pinned = kept.or(Some(found));
