@@ -77,3 +77,15 @@ def test_an_integer_takes_a_whole_number_with_a_point(dev):
 def test_the_minutes_of_a_java_pattern_replace_no_month(dev):
     with pytest.raises(psycopg.DataError, match="month twice"):
         dev.query("SELECT to_timestamp('2027-01-02 10:11:12', 'yyyy-MM-dd HH:mm:ss')")
+
+
+def test_change_events_need_their_envelope(dev):
+    event = {"op": "c", "before": None, "after": {"id": 1, "price": 5}}
+    dev.produce("wares", [f'{{"id":1}}|{json.dumps(event)}'], "-K", "|")
+    create = "CREATE SOURCE wares (id int PRIMARY KEY, price int) FROM KAFKA"
+    with pytest.raises(psycopg.DataError, match="Debezium's change events"):
+        dev.query(create)
+
+    dev.query(f"{create} (envelope = 'debezium')")
+    dev.query("CREATE SOURCE ware_events (op text, after jsonb) FROM KAFKA (topic = 'wares')")
+    assert dev.query("SELECT price, op FROM wares, ware_events") == [(5, "c")]

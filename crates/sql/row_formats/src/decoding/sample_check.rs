@@ -33,6 +33,21 @@ pub fn rejects_all(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> bo
     with_values().next().is_some() && catch_unwind(AssertUnwindSafe(are_all_bad)).unwrap_or(false)
 }
 
+/// Whether the records are Debezium's change events, in which the source looks for columns that only
+/// their rows can have. It blocks on the registry.
+pub fn misses_debezium_envelope(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> bool {
+    let is_change_event = |record: &InputRecord| {
+        let mut lacking = BTreeSet::from(["op", "before", "after"]);
+        decoder.present_columns(record, |name| _ = lacking.remove(name));
+        lacking.is_empty()
+    };
+    let misses_envelope = || {
+        let mut with_values = sample.iter().filter(|(_, it)| it.value.is_some());
+        with_values.all(|(_, it)| is_change_event(it)) && absent_columns(decoder, sample).is_some()
+    };
+    catch_unwind(AssertUnwindSafe(misses_envelope)).unwrap_or(false)
+}
+
 fn compare(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> Result<Vec<String>> {
     let mut warnings = Vec::from_iter(bad_records(decoder, sample)?);
     warnings.extend(absent_columns(decoder, sample));

@@ -156,6 +156,19 @@ impl Execution {
 
     /// Whether a sample of a source's topic has values, and the source can read none of them.
     pub(crate) fn rejects_sample(&self, source: &TopicSource) -> Result<bool> {
+        self.sample_shows(source, sample_check::rejects_all)
+    }
+
+    /// Whether a sample of a source's topic has change events, which the source takes for rows.
+    pub(crate) fn misses_debezium_envelope(&self, source: &TopicSource) -> Result<bool> {
+        self.sample_shows(source, sample_check::misses_debezium_envelope)
+    }
+
+    fn sample_shows(
+        &self,
+        source: &TopicSource,
+        test: impl FnOnce(&SourceDecoder, &[(i32, InputRecord)]) -> bool,
+    ) -> Result<bool> {
         let sources = &self.runner.relations.sources;
         if !self.wait_for(sources.has_topic(source))?? {
             return Ok(false);
@@ -164,7 +177,7 @@ impl Execution {
         let decoder = sources.decoder(source)?;
         let cluster = &*self.runner.service.environment.cluster;
         let sample = self.wait_for(sample(cluster, &source.topic))?;
-        Ok(sample.is_ok_and(|it| sample_check::rejects_all(&decoder, &it.records)))
+        Ok(sample.is_ok_and(|it| test(&decoder, &it.records)))
     }
 
     /// Gives only the warnings of a reader, from a sample that may be a minute old.

@@ -96,7 +96,7 @@ impl Editor<'_> {
         self.fix_start(&mut source.rows, replaced)?;
         source.rows.reader_schema = self.choose_reader_schema(create, &source.rows, replaced)?;
         self.warn_of_unread_key(create, &source.rows)?;
-        self.compare_with_topic(&source, replaced)?;
+        self.compare_with_topic(create, &source, replaced)?;
 
         let view = Relation::new(
             random_seed(),
@@ -209,6 +209,7 @@ impl Editor<'_> {
 
     fn compare_with_topic(
         &mut self,
+        create: &CreateSource,
         source: &DeclaredSource,
         replaced: Option<&TopicSource>,
     ) -> Result<()> {
@@ -231,6 +232,13 @@ impl Editor<'_> {
                     "Correct the columns, the PRIMARY KEY or the formats. If only later records \
                      will fit, add start = 'latest' or on_error = 'skip'.",
                 ));
+            }
+            if must_fit
+                && !warnings.is_empty()
+                && plain_option(create, &SOURCE_ENVELOPE)?.is_none()
+                && execution.misses_debezium_envelope(&source.rows)?
+            {
+                return Err(needs_debezium_envelope(&source.rows.topic));
             }
             self.warnings.extend(warnings);
         }
@@ -280,6 +288,16 @@ impl Editor<'_> {
         }
         Ok(())
     }
+}
+
+fn needs_debezium_envelope(topic: &str) -> Error {
+    let message = format!(
+        "the records of {topic} are Debezium's change events, so columns of the source would be NULL"
+    );
+    Error::new(SqlState::DATA_EXCEPTION, message).with_hint(
+        "For the present rows, declare the PRIMARY KEY, and add envelope = 'debezium'. For the \
+         events themselves, list columns such as op text and after jsonb.",
+    )
 }
 
 /// A replacement reads its earlier columns as before. `listed` are the columns that the statement
