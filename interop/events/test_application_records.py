@@ -495,7 +495,9 @@ def test_a_filter_of_a_keyed_source_keeps_its_schema(topics):
     fields = [("city", "string"), ("age", "long")]
     value = topics.register("members-value", *fields) + avro_bytes(*fields, city="Bern", age=2**40)
     options = "schema = 'members-value', schema_version = 2"
-    assert options in topics.run("CREATE OR REPLACE SOURCE members (*, PRIMARY KEY (who)) FROM KAFKA")
+    assert options in topics.run(
+        "CREATE OR REPLACE SOURCE members (*, PRIMARY KEY (who)) FROM KAFKA"
+    )
     topics.sink("adults", "SELECT * FROM members WHERE age > 17", options)
     topics.send("members", (b"ada", value))
     last = topics.output("adults")[-1]

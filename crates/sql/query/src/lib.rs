@@ -38,8 +38,8 @@ pub use sql_values::{
 };
 pub use statement::{Cursor, STACK_BYTES, Statement, prepare};
 pub use syntax::{
-    Token, TokenKind, definition, is_same_sql, parse_type, quote_identifier, reserved_words, starred_relations,
-    tokenize, without_literals,
+    Token, TokenKind, definition, is_same_sql, parse_type, quote_identifier, reserved_words,
+    starred_relations, tokenize, without_literals,
 };
 
 use sql_values::{data, error, index};

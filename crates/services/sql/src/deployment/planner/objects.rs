@@ -1,13 +1,13 @@
 //! Plans the statements of PostgreSQL's dialect, and itself those whose objects have no rows.
 use super::{Planner, Verb, no_declaration};
 use postgres_wire::PUBLIC;
-use query::{is_same_sql, 
+use query::{
     Error, Result, SqlState,
     definition::{
         Alteration, Change, CreateFunction, CreateIndex, Existing, Grant, Kind, Name, SqlFunction,
         TEMPORARY,
     },
-    quote_identifier,
+    is_same_sql, quote_identifier,
 };
 use sql_catalog::catalog::{
     deployments::Removal, functions::signature, relation::Relation, sink::KAFKA,

@@ -8,9 +8,10 @@ use super::{Action, Planner, Verb, label_of, objects::qualified};
 use crate::routing::Route;
 use ksql::request::script::zone_of;
 use postgres_wire::codes;
-use query::{is_same_sql, 
+use query::{
     Error, Result,
     definition::{Change, CreateView, Existing, Kind, SinkInput, Statement},
+    is_same_sql,
 };
 use sql_catalog::{
     catalog::{

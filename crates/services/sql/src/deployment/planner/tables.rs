@@ -1,12 +1,13 @@
 //! Plans the relations that have a list of columns: stored tables, and sources over topics.
 use super::{Action, Planner, Verb};
 use crate::deployment::TEST_INPUT;
-use query::{is_same_sql, 
+use query::{
     Error, Result, SqlState,
     definition::{
         Alteration, Change, CreateSource, CreateTable, Existing, Kind, OptionValue, SourceSystem,
         TableAction, TableConstraint,
     },
+    is_same_sql,
     write::{Check, StoredExpression},
 };
 use sql_catalog::{catalog::relation::Relation, engine::TopicInfo};

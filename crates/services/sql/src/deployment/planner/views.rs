@@ -1,9 +1,10 @@
 //! Plans the relations that a query defines.
 use super::{Action, Planner, Verb};
 use crate::deployment::inheritance::TOPIC;
-use query::{is_same_sql, 
+use query::{
     Result,
     definition::{Change, CreateView, Existing, Kind},
+    is_same_sql,
 };
 use sql_catalog::{
     catalog::relation::{Relation, ViewQuery},

@@ -1,9 +1,10 @@
 //! Lets a new sink take the place of one that is dropped, or that has only outlasted its input.
 use super::Editor;
 use postgres_wire::codes;
-use query::{is_same_sql, 
+use query::{
     Error, Result,
     definition::{CreateSink, Existing, Kind, Name},
+    is_same_sql,
 };
 use sql_catalog::catalog::{
     connectors::ManagedConnector, dropped_sinks::DroppedSink, objects::Objects, relation::Relation,
@@ -121,7 +122,8 @@ impl Editor<'_> {
     ) -> Result<Option<DroppedSink>> {
         let client = self.scope.client;
         let has_same_name = |it: &DroppedSink| it.view.full_name() == view.full_name();
-        let has_same_query = |it: &DroppedSink| is_same_sql(&it.view.latest_query().text, &view.query.text);
+        let has_same_query =
+            |it: &DroppedSink| is_same_sql(&it.view.latest_query().text, &view.query.text);
 
         let mut candidates = self.sinks_that_can_return(view);
         candidates.retain(|it| has_same_target(it) && (has_same_name(it) || has_same_query(it)));
