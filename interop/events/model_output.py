@@ -132,7 +132,7 @@ class Output:
         expected = self.batch(self.writer.log)
         error = self.flush()
         if expected is None:
-            reason = "division by zero|not fit|bad record|cannot be read"
+            reason = "division by zero|not fit"
             assert re.search(reason, error or ""), f"{self.name} is not withheld: {error}"
         else:
             assert error is None, f"{self.name} has stopped without a cause: {error}"

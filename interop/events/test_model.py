@@ -26,7 +26,7 @@ SALES_PARTITIONS = range(PARTITIONS["sales"])
 class Scenario:
     """Each step ends with all outputs whole, and judged."""
 
-    def __init__(self, dev, seed, avro_topic, meanwhile=()):
+    def __init__(self, dev, seed, avro_topic, queries, meanwhile=()):
         self.dev = dev
         # One of these steps is taken while a bad sale is in the way.
         self.meanwhile = meanwhile
@@ -41,7 +41,7 @@ class Scenario:
         dev.query(f"CREATE SOURCE sales (*, {watermark}) FROM KAFKA")
         dev.query("CREATE SOURCE shops (*, PRIMARY KEY (shop)) FROM KAFKA")
 
-        self.outputs = [Output(dev, self.writer, it, it.name) for it in QUERIES]
+        self.outputs = [Output(dev, self.writer, it, it.name) for it in queries]
         self.check()
 
     def take(self, steps):
@@ -113,7 +113,9 @@ class Scenario:
         assert_refused(output, output.query.text.replace("count(*)", "max(id)"))
 
     def backfill(self):
-        copies = [Output(self.dev, self.writer, it, f"{it.name}_again") for it in QUERIES]
+        copies = [
+            Output(self.dev, self.writer, it.query, f"{it.topic}_again") for it in self.outputs
+        ]
         for copy, output in zip(copies, self.outputs, strict=True):
             copy.follow_advice("sales")
             assert copy.check() == output.check()
@@ -217,11 +219,14 @@ def platform():
 
 
 def test_the_main_steps(platform):
-    Scenario(platform, SEED, avro_topic="shops").take(STEPS)
+    names = {"regions", "tips", "closings", "large"}
+    queries = [it for it in QUERIES if it.name in names]
+    steps = [it for it in STEPS if it is not Scenario.stray_sale]
+    Scenario(platform, SEED, "shops", queries).take(steps)
 
 
 @pytest.mark.parametrize("number", range(1, 4))
 def test_steps_that_overlap(platform, number):
     avro_topic = ["shops", "sales"][number % 2]
     meanwhile = [Scenario.kill, Scenario.edit]
-    Scenario(platform, SEED + number, avro_topic, meanwhile).take(STEPS)
+    Scenario(platform, SEED + number, avro_topic, QUERIES, meanwhile).take(STEPS)
