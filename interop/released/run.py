@@ -7,6 +7,7 @@ import sys
 import tarfile
 
 import check
+import same_bytes
 
 from suitekit.ports import free_ports
 
@@ -17,6 +18,9 @@ def main(binary: str, release: str, part: str) -> None:
     check.BINARY = binary
     # Python's default filter would drop the permissions with which the release made its folders.
     tarfile.TarFile.extraction_filter = staticmethod(tarfile.fully_trusted_filter)
+
+    if part in same_bytes.PARTS:
+        check.PARTS[part] = same_bytes.check_part
 
     check.check_release(release, [part])
     if check.WRONG:
