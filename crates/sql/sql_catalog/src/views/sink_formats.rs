@@ -72,8 +72,7 @@ impl SinkOptions {
 
         if let Some(schema) = &layout.key_schema {
             self.key_schema = Some(SchemaChoice::like(schema));
-        } else if self.omits_format() || layout.encoding != ValueEncoding::Format(layout.key_format)
-        {
+        } else if !self.has_format || layout.encoding != ValueEncoding::Format(layout.key_format) {
             self.key_format = Some(layout.key_format);
         }
     }

@@ -199,6 +199,20 @@ impl SinkOptions {
         }
     }
 
+    /// Refuses to guess the format of keys beside an application's values, which do not tell it.
+    pub fn require_key_format(&self, plan: &incremental::ViewPlan) -> Result<()> {
+        let has_foreign_values = self.passes_values() || self.schema.is_some();
+        if !has_foreign_values || !self.omits_key_format(plan) {
+            return Ok(());
+        }
+
+        let error = invalid("the sink writes keys, and nothing says in which format");
+        Err(error.with_hint(
+            "Add key_format = 'kafka' for a plain string or number, another key_format, or \
+             key_schema = 'SUBJECT'.",
+        ))
+    }
+
     /// Refuses the options that would have no effect with a plan.
     pub fn check_use(&self, plan: &incremental::ViewPlan) -> Result<()> {
         let writes_key = self.writes_key(plan);
@@ -210,15 +224,7 @@ impl SinkOptions {
                     "{option} needs the option key, because an event otherwise keeps its own"
                 )));
             }
-            // The application expects certain bytes, and the values do not tell which.
-            None if writes_key && (self.passes_values() || self.schema.is_some()) => {
-                return Err(
-                    invalid("the sink writes keys, and nothing says in which format").with_hint(
-                        "Add key_format = 'kafka' for a plain string or number, another \
-                         key_format, or key_schema = 'SUBJECT'.",
-                    ),
-                );
-            }
+            None if self.passes_values() => self.require_key_format(plan)?,
             _ => {}
         }
 

@@ -81,6 +81,7 @@ impl NewSink<'_> {
         }
 
         sink.check_use(&compiled.plan)?;
+        sink.require_key_format(&compiled.plan)?;
         options.sink = Some(sink);
         Ok(compiled)
     }
