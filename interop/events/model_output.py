@@ -110,9 +110,10 @@ class Output:
 
     def follow(self, error: str, source: str) -> None:
         if found := re.search(r"ALTER MATERIALIZED VIEW \S+ SKIP RECORD '(.+?)'", error):
-            self.run(found[0].replace("...", self.name))
+            self.run(found[0])
             self.skipped_records.append(found[1])
         elif found := re.search(r"ALTER SOURCE \S+ SKIP BAD RECORDS", error):
+            # An error from a family or a view below omits the name if there are several sources.
             self.run(found[0].replace("...", source))
         elif "repeat the sink's statement with OR REPLACE and on_error = 'skip'" in error:
             self.skips_errors = True

@@ -163,12 +163,13 @@ def test_a_stopped_sink_goes_on_as_soon_as_its_bad_record_is_skipped(orders):
     orders.send(1, 100, 0)
     orders.send(2, "many", 0)
     orders.send(3, 0, 7200)
-    with pytest.raises(psycopg.Error, match="SKIP BAD RECORDS"):
+    advice = f"ALTER SOURCE public.{orders.name} SKIP BAD RECORDS"
+    with pytest.raises(psycopg.Error, match=advice):
         orders.output()
 
     # By then, the pause before the sink's next attempt has grown to half a minute.
     time.sleep(33)
-    orders.query("ALTER SOURCE {0} SKIP BAD RECORDS")
+    orders.query(advice)
     windows = until("the sink", orders.output, timeout_s=15, ignoring=(psycopg.Error,))
     assert [it["sum"] for it in windows] == [100]
 

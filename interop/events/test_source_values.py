@@ -1,6 +1,7 @@
 """A value of a source arrives exactly, or it is bad for just those views that read it."""
 
 import json
+import re
 from datetime import date
 
 import psycopg
@@ -62,6 +63,22 @@ def test_the_next_read_of_a_view_follows_a_skip(dev):
 
         dev.query("ALTER SOURCE readings SKIP BAD RECORDS")
         assert dev.query("TABLE reading_sum") == [(total,)]
+
+
+def test_a_hint_has_the_statement_that_goes_on(dev):
+    dev.produce("parts", ['{"n": "none"}', '{"n": 0}', '{"n": 5}'])
+    dev.query("""CREATE SOURCE "Parts" (n int) FROM KAFKA (topic = 'parts')""")
+    dev.query('CREATE MATERIALIZED VIEW "Shares" AS SELECT sum(100 / n) FROM "Parts"')
+
+    # Each of the two bad records has its own advice.
+    advice = r'ALTER SOURCE public\."Parts" SKIP BAD RECORDS'
+    advice += r"""|ALTER MATERIALIZED VIEW public\."Shares" SKIP RECORD '.+?'"""
+    for _ in range(2):
+        with pytest.raises(psycopg.DataError, match=advice) as caught:
+            flushed(dev, '"Shares"')
+        dev.query(re.search(advice, str(caught.value))[0])
+
+    assert flushed(dev, '"Shares"') == [(20,)]
 
 
 def test_an_integer_takes_a_whole_number_with_a_point(dev):

@@ -30,19 +30,24 @@ pub(crate) enum Error {
     BadRecord(String),
     #[error(
         "offset {offset} of {topic}-{partition} does not fit its source, and a window would lack it; \
-         correct the source, or go on without it with ALTER SOURCE ... SKIP BAD RECORDS, or with \
-         on_error = 'skip' for this sink"
+         correct the source, or go on without it with ALTER SOURCE {source_name} SKIP BAD RECORDS, \
+         or with on_error = 'skip' for this sink"
     )]
     IncompleteWindow {
+        source_name: String,
         topic: String,
         partition: i32,
         offset: i64,
     },
     #[error(
         "{message}, in the record {record}, and a window would lack its row; correct the query, or \
-         go on without it with ALTER SOURCE ... SKIP BAD RECORDS"
+         go on without it with ALTER SOURCE {source_name} SKIP BAD RECORDS"
     )]
-    FailingRowOfWindow { message: String, record: String },
+    FailingRowOfWindow {
+        source_name: String,
+        message: String,
+        record: String,
+    },
     #[error(
         "{0}, after a join or DISTINCT, and a window would lack its row; correct the query, or go \
          on without such rows by replacing the sink with on_error = 'skip'"

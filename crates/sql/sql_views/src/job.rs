@@ -65,6 +65,8 @@ pub struct ViewJob {
     pub skip_choice: Option<SkipChoice>,
     /// Asks the present statements of its sources, and that of a sink of events.
     pub is_skipped: SkipCheck,
+    /// For each of its sources, the name with which an error advises `SKIP BAD RECORDS`.
+    pub source_names: Vec<String>,
     /// When a person last accepted its unconfirmed lookups, in milliseconds since 1970, or 0.
     pub lookups_accepted_ms: i64,
     /// The records whose errors are only a warning, each as `TOPIC-PARTITION@OFFSET`.

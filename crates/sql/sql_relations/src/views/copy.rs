@@ -20,7 +20,7 @@ mod snapshot;
 mod watch;
 
 pub use snapshot::ViewSnapshot;
-pub(crate) use snapshot::error_of;
+pub(crate) use snapshot::{HintNames, OMITTED_NAME, error_of, unreadable_input};
 pub(crate) use table::copy::IndexList;
 pub(crate) use watch::LaterEpochs;
 

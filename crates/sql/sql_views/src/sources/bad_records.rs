@@ -85,6 +85,7 @@ impl Sources {
         };
         if fault == Fault::Bad && self.job.must_stop_before(&records) {
             return Err(Error::IncompleteWindow {
+                source_name: self.job.source_names[place.source].clone(),
                 topic: self.job.sources[place.source].topic.clone(),
                 partition: place.partition,
                 offset: place.record.offset,

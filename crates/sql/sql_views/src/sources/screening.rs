@@ -93,6 +93,7 @@ impl Sources {
 
         let topic = &self.job.sources[place.source].topic;
         Err(Error::FailingRowOfWindow {
+            source_name: self.job.source_names[place.source].clone(),
             message: error.message().to_owned(),
             record: format!("{topic}-{}@{}", place.partition, place.record.offset),
         })

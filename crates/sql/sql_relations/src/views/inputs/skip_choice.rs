@@ -1,9 +1,10 @@
 //! Tells running workers whether a person has accepted results without some rows.
-use crate::views::context::ViewContext;
+use crate::views::{context::ViewContext, copy::OMITTED_NAME};
 use sql_catalog::{
     catalog::{
         definition::{Definition, DefinitionKind, Extent},
         relation::Relation,
+        source::DeclaredSource,
     },
     engine::Engine,
 };
@@ -83,10 +84,38 @@ pub(crate) fn source_skips(
     extents: &[Extent],
     records: &BadRecords,
 ) -> bool {
-    let objects = engine.objects();
     let extent = &extents[records.source];
+    let sources = sources_of_topic(engine, id, &extent.topic);
+
+    if sources.is_empty() {
+        // A view with `retention` skips nothing, so its reader must. A dropped source cannot be asked.
+        let mut writers = engine.objects().writers_of(&extent.topic);
+        return !writers.any(|it| it.source().is_some());
+    }
+
+    sources
+        .iter()
+        .any(|(_, it)| it.skips(&extent.topic_id, records.partition, records.last_offset))
+}
+
+/// Returns for each input of a definition the source at which its bad records are skipped.
+pub(crate) fn source_names(engine: &Engine, view: &Definition) -> Vec<String> {
+    let name_of = |extent: &Extent| match sources_of_topic(engine, &view.id, &extent.topic)[..] {
+        [(source, _)] => source.full_name().to_string(),
+        _ => OMITTED_NAME.to_owned(),
+    };
+    view.extents.iter().map(name_of).collect()
+}
+
+/// Returns the sources through which the definition with this id may read a topic.
+fn sources_of_topic<'a>(
+    engine: &'a Engine,
+    id: &str,
+    topic: &str,
+) -> Vec<(&'a Relation, &'a DeclaredSource)> {
+    let objects = engine.objects();
     let mut sources = Vec::from_iter(objects.sources());
-    sources.retain(|(_, it)| it.rows.topic == extent.topic);
+    sources.retain(|(_, it)| it.rows.topic == topic);
 
     // Several sources can declare one topic. A table of CREATE TABLE AS does not know which it reads.
     if sources.len() > 1 {
@@ -105,13 +134,5 @@ pub(crate) fn source_skips(
         }
     }
 
-    if sources.is_empty() {
-        // A view with `retention` skips nothing, so its reader must. A dropped source cannot be asked.
-        let mut writers = objects.writers_of(&extent.topic);
-        return !writers.any(|it| it.source().is_some());
-    }
-
     sources
-        .iter()
-        .any(|(_, it)| it.skips(&extent.topic_id, records.partition, records.last_offset))
 }

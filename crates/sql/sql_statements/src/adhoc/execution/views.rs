@@ -247,18 +247,21 @@ impl Execution {
 
     /// A failing row can have columns that its view hides, so only readers of the sources see it.
     fn with_failing_row(&self, id: RelationId, error: Error) -> Result<Error> {
-        let definition = self.engine.objects().relations[&id].definition();
-        let Some(view) = definition.filter(|_| error.code().is_caused_by_data()) else {
+        let relation = &self.engine.objects().relations[&id];
+        let Some(view) = relation
+            .definition()
+            .filter(|_| error.code().is_caused_by_data())
+        else {
             return Ok(error);
         };
 
-        let owner = self.roles_as_owner(&self.engine.objects().relations[&id])?;
+        let owner = self.roles_as_owner(relation)?;
         let rights = to_read_sources(&self.engine, view, owner);
         if self.has(&rights)?.contains(&false) {
             return Ok(error);
         }
 
-        let lookup = Box::pin(self.runner.relations.views.detailed_error(view));
+        let lookup = Box::pin(self.runner.relations.views.detailed_error(relation, view));
         Ok(self.control.wait(lookup)??.unwrap_or(error))
     }
 
