@@ -50,11 +50,20 @@ pub fn have_same_options(new: &Settings, stored: &Settings) -> bool {
     wanted == without_defaults(stored)
 }
 
+/// Whether only the worker can tell the kind of the target's database.
+pub fn has_secret_url(settings: &Settings) -> bool {
+    url_of(settings).starts_with("${")
+}
+
 /// A statement that names a schema writes into no other. The worker decides for a secret URL.
 fn keeps_schemas_by_default(settings: &Settings) -> bool {
+    let may_be_postgres = url_of(settings).starts_with("postgres") || has_secret_url(settings);
+    may_be_postgres && !settings.contains_key(NAMESPACE)
+}
+
+fn url_of(settings: &Settings) -> &str {
     let url = settings.get("connection.url").map_or("", String::as_str);
-    let url = url.trim_start_matches("jdbc:");
-    !settings.contains_key(NAMESPACE) && (url.starts_with("postgres") || url.starts_with("${"))
+    url.trim_start_matches("jdbc:")
 }
 
 fn without_defaults(settings: &Settings) -> Settings {

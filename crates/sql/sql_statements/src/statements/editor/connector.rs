@@ -16,7 +16,7 @@ use sql_catalog::{
         connectors::{ManagedConnector, Role},
         objects::Privileges,
         relation::Relation,
-        replica::{JDBC, add_default_schemas, add_default_triggers},
+        replica::{JDBC, add_default_schemas, add_default_triggers, has_secret_url},
         sink::KAFKA,
         waiting_sinks::InputWait,
     },
@@ -140,7 +140,7 @@ impl Editor<'_> {
                 let source = self.objects.database_source(input);
                 let is_captured =
                     |sink: &Settings| source.is_some_and(|it| feeds_source(sink, &it.settings));
-                if create.system == JDBC {
+                if create.system == JDBC && self.may_keep_schemas_unasked(&settings)? {
                     add_default_schemas(&mut settings, is_captured);
                 }
                 if is_captured(&settings) {
@@ -177,6 +177,19 @@ impl Editor<'_> {
             });
         }
         self.add_connector(sink)
+    }
+
+    /// Release 0.5.0 keeps schemas whatever the target is, and so would stop a sink into SQLite
+    /// after a rollback. Until the upgrade is confirmed, the target must be known for that default.
+    fn may_keep_schemas_unasked(&self, settings: &Settings) -> Result<bool> {
+        if !has_secret_url(settings) {
+            return Ok(true);
+        }
+
+        let client = self.scope.client;
+        let commands = &client.service.commands;
+        let check = commands.check_new_format("a sink that keeps schemas by default");
+        Ok(client.control.wait(Box::pin(check))?.is_ok())
     }
 
     pub(super) fn new_sink(
