@@ -1,7 +1,7 @@
 //! Pure: decides whether the state of an earlier generation fits a new statement.
 use super::options::ViewOptions;
 use crate::catalog::{
-    definition::{Definition, TableInput, ViewSource},
+    definition::{Definition, DefinitionKind, TableInput, ViewSource},
     record_source::{Place, RecordSource, StoredColumn, StoredField, StoredPart},
     source::TopicSource,
 };
@@ -83,6 +83,13 @@ fn source_difference(previous: &Definition, new: &Meaning<'_>, index: usize) -> 
             } else {
                 Difference::Meaning
             }
+        }
+        // A view takes the new declaration in place. A sink of upserts cannot, so it keeps the old one.
+        (ViewSource::Topic(_), ViewSource::Topic(_))
+            if matches!(previous.kind, DefinitionKind::Upserts { .. })
+                && continues_source(previous, new, index) =>
+        {
+            Difference::UnreadColumns
         }
         (ViewSource::Undeclared(before), ViewSource::Undeclared(now)) => {
             let old_plan = previous.plan.declared();
