@@ -72,6 +72,21 @@ def test_the_state_outlasts_its_records(orders, query, column, expected):
     assert [it[column] for it in orders.output()] == expected
 
 
+def test_a_total_outlasts_a_new_column_of_its_source(orders):
+    orders.sink("SELECT id, sum(cents) FROM {0} GROUP BY id")
+    orders.send(1, 100, 0)
+    orders.expire()
+
+    orders.query(f"CREATE OR REPLACE SOURCE {{0}} (note text, {COLUMNS}) FROM KAFKA")
+    orders.send(1, 1, 60)
+    assert [it["sum"] for it in orders.output()] == [100, 101]
+
+    # Its state does not fit another type of a column that it reads.
+    wider = COLUMNS.replace("cents int", "cents numeric")
+    with pytest.raises(psycopg.Error, match="no longer has all records"):
+        orders.query(f"CREATE OR REPLACE SOURCE {{0}} (note text, {wider}) FROM KAFKA")
+
+
 @pytest.mark.parametrize("more", ["", "note text, "])
 def test_a_total_outlasts_the_drop_of_its_source(orders, more):
     orders.sink("SELECT id, sum(cents) FROM {0} GROUP BY id")
@@ -80,7 +95,7 @@ def test_a_total_outlasts_the_drop_of_its_source(orders, more):
 
     orders.query("DROP SOURCE {0} CASCADE")
     # The sink must have stopped, as it has when a tool comes back after a while.
-    until(lambda: "WAITING" in str(orders.query("DESCRIBE SINK {0}_out")))
+    until("its stop", lambda: "WAITING" in str(orders.query("DESCRIBE SINK {0}_out")))
     orders.query(f"CREATE SOURCE {{0}} ({more}{COLUMNS}) FROM KAFKA")
     orders.send(1, 1, 60)
     assert [it["sum"] for it in orders.output()] == [100, 101]
