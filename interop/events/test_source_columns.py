@@ -379,6 +379,9 @@ VALUES = [
 def test_a_record_is_bad_only_if_its_column_is_read(dev, kind):
     def cast(value):
         text = json.loads(value) if value.startswith('"') and kind != "jsonb" else value
+        if kind in ("int4", "int8"):
+            # Unlike a cast, a source takes a whole number with a point.
+            text = text.removesuffix(".0")
         try:
             return dev.query(f"SELECT %s::text::{kind}::text", [None if value == "null" else text])
         except psycopg.Error:
