@@ -123,7 +123,7 @@ def test_a_trigger_that_cannot_be_skipped_is_refused(dev, target, name):
     action = "SET @x = 1" if isinstance(target, MariaDb) else "BEGIN SELECT 1; END"
     create = f"CREATE SINK {name} FROM {name} INTO "
     dev.query(f"CREATE TABLE {name} (id int PRIMARY KEY)")
-    execute(dev, create + target.into, f"FLUSH {name}")
+    execute(dev, create + target.into, f"CHECK SINK {name}")
 
     for event in ["insert", "update"]:
         target.query(f"CREATE TRIGGER {name}_{event} AFTER {event} ON {name} FOR EACH ROW {action}")
