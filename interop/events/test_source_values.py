@@ -81,6 +81,20 @@ def test_a_hint_has_the_statement_that_goes_on(dev):
     assert flushed(dev, '"Shares"') == [(20,)]
 
 
+def test_a_total_of_a_bare_name_skips_no_record_unasked(dev):
+    dev.command("topic", "create", "tolls")
+    dev.produce("tolls", ['{"cents": 10}'] * 100)
+    dev.query("CREATE MATERIALIZED VIEW toll_sum AS SELECT sum(cents) FROM tolls")
+
+    dev.produce("tolls", ['{"cents": 90'])
+    with pytest.raises(psycopg.DataError, match="do not fit") as failure:
+        flushed(dev, "toll_sum")
+    assert "SET (on_error = 'skip')" in failure.value.diag.message_hint
+
+    dev.query("ALTER MATERIALIZED VIEW toll_sum SET (on_error = 'skip')")
+    assert flushed(dev, "toll_sum") == [(1000,)]
+
+
 def test_an_integer_takes_a_whole_number_with_a_point(dev):
     dev.produce("counts", ['{"n": 20.0, "more": [-3.00]}'])
     dev.query("CREATE SOURCE counts (n int, more bigint[]) FROM KAFKA")

@@ -276,8 +276,10 @@ class Results(Case):
 
     def test_one_odd_record_costs_only_itself(self) -> None:
         topic("spoiled", [{"v": 1}] * 100 + ["oops"])
-        for name in ["spoiled", "topics.spoiled"]:
-            self.check(prompt(f"SELECT sum(v) FROM {name}"), [(100,)], "offset 100 .*oops")
+        self.fails("22000", "offset 100 of spoiled-0", port, "SELECT sum(v) FROM spoiled")
+        skipping = "SET ksql.fail.on.deserialization.error = false"
+        self.check(port(skipping, "SELECT sum(v) FROM spoiled"), [(100,)], "offset 100 .*oops")
+        self.check(prompt("SELECT sum(v) FROM topics.spoiled"), [(100,)], "offset 100 .*oops")
         self.check(prompt("SELECT count(rowvalue) FROM topics.spoiled"), [(101,)])
 
         topic("prices", [{"v": 1.25, "err": 7} if n == 1050 else {"v": 1.5} for n in range(2100)])

@@ -220,8 +220,10 @@ class Streams(Case):
             "page-views",
             ['{"n":1}'] * 1500 + ['{"n":1.5}', "{", "["] + ['{"n":1,"late":true}'] * 1500,
         )
-        total = self.rows('SELECT sum(n), count(late) FROM "page-views"')
-        self.assertEqual(total, [(3002.5, 1500)])
+        total = 'SELECT sum(n), count(late) FROM "page-views"'
+        self.fails("22000", "offset 1502", self.execute, total)
+        self.execute("SET ksql.fail.on.deserialization.error = false")
+        self.assertEqual(self.rows(total), [(3002.5, 1500)])
         self.assertRegex(self.notices[-1], "skipped 2 records.*offset 1502")
         self.execute(
             "CREATE STREAM visits (n DOUBLE) WITH (KAFKA_TOPIC='page-views', VALUE_FORMAT='JSON')"

@@ -48,7 +48,6 @@ fn decoded(value: Option<&'static str>, naming: Naming) -> String {
     {
         TopicRecord::Row(misfits) => misfits,
         TopicRecord::NoRow => return "no row".to_owned(),
-        TopicRecord::Unreadable(_) => return "unreadable".to_owned(),
         TopicRecord::Unfit(_) => return "unfit".to_owned(),
     };
 
@@ -99,7 +98,7 @@ fn the_names_of_a_topic_differ_only_in_what_does_not_fit() {
             "unfit",
             "8|NULL|NULL!",
         ),
-        (Some("oops"), "unreadable", "NULL|NULL|NULL!"),
+        (Some("oops"), "unfit", "NULL|NULL|NULL!"),
         (None, "no row", "NULL|NULL|NULL"),
     ] {
         assert_eq!(decoded(value, Naming::Bare), bare, "{value:?}");

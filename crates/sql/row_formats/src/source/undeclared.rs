@@ -34,8 +34,8 @@ pub enum Place {
 pub enum RowRule {
     /// Each is one, and what does not fit is NULL. The schema `topics` has this rule.
     AllRecords,
-    /// Those whose value can be read, as in a source. A field that does not fit is an error,
-    /// because its type is only inferred. A topic's bare name has this rule.
+    /// Those that have a value, as in a source. A value or a field that does not fit is an error.
+    /// A topic's bare name has this rule.
     ReadableValues,
 }
 

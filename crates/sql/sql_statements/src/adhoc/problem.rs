@@ -9,7 +9,7 @@ pub enum Problem {
     Misfit { what: String, place: String },
     /// The record has no row. The settings decide whether that ends the query.
     Unreadable(String),
-    /// A field does not fit its inferred type. That ends the query, unless the session skips it.
+    /// It does not fit the inferred columns. That ends the query, unless the session skips it.
     Unfit(String),
     /// The query must end.
     Failure(Error),

@@ -82,7 +82,6 @@ fn has_row(decoded: TopicRecord, problems: &mut Vec<Problem>) -> bool {
             return true;
         }
         TopicRecord::NoRow => {}
-        TopicRecord::Unreadable(error) => problems.push(Problem::Unreadable(error.to_string())),
         TopicRecord::Unfit(error) => problems.push(Problem::Unfit(error.to_string())),
     }
     false

@@ -1,7 +1,6 @@
 //! Reads a topic that has no source, with the decoder of sources.
 //!
-//! Its columns are only inferred. So it checks none that is not wanted, and tells a field that does
-//! not fit from a record that cannot be read.
+//! Its columns are only inferred. So it checks none that is not wanted.
 use super::{RegistryOutage, SourceDecoder};
 use crate::{
     decoding::{
@@ -29,9 +28,7 @@ pub enum TopicRecord {
     Row(Vec<Misfit>),
     /// It is a tombstone, or its value is empty.
     NoRow,
-    /// Its value has another format.
-    Unreadable(Error),
-    /// A wanted column cannot hold its value. The record may well be a good one.
+    /// Its value has another format, or a wanted column cannot hold its field.
     Unfit(Error),
 }
 
@@ -284,10 +281,7 @@ impl UndeclaredDecoder {
         let mut misfits = Vec::new();
         for flaw in flaws {
             let (what, detail) = match flaw {
-                Flaw::Value(error) if is_strict => {
-                    return Ok(TopicRecord::Unreadable(misfit(at(error.message()))));
-                }
-                Flaw::Column(_, error) if is_strict => {
+                Flaw::Value(error) | Flaw::Column(_, error) if is_strict => {
                     return Ok(TopicRecord::Unfit(misfit(at(error.message()))));
                 }
                 Flaw::Value(error) => (

@@ -81,7 +81,6 @@ impl RowDecoder for UndeclaredRows {
                     }
                 }
                 TopicRecord::NoRow => without_row(None),
-                TopicRecord::Unreadable(_) => without_row(Some(Fault::Skipped)),
                 TopicRecord::Unfit(_) => without_row(Some(Fault::Rejected)),
             },
         )
@@ -89,9 +88,7 @@ impl RowDecoder for UndeclaredRows {
 
     fn explain(&mut self, partition: i32, record: &InputRecord) -> Option<String> {
         match self.decoder.decode(partition, record, &mut self.row).ok()? {
-            TopicRecord::Unreadable(error) | TopicRecord::Unfit(error) => {
-                Some(error.message().to_owned())
-            }
+            TopicRecord::Unfit(error) => Some(error.message().to_owned()),
             TopicRecord::Row(_) | TopicRecord::NoRow => None,
         }
     }

@@ -283,7 +283,7 @@ impl RecordScan {
             Problem::CutFraction(message) => control.count_cut_fraction(message),
             Problem::Misfit { what, place } => control.count_misfit(what, place),
             Problem::Unreadable(reason) => self.skip(&reason)?,
-            // A record that does not fit inferred columns is not a bad one.
+            // Only the session's own choice skips it, and not the server's default.
             Problem::Unfit(reason)
                 if !self
                     .execution
