@@ -38,6 +38,16 @@ def test_a_timestamp_converts_an_offset_to_utc(dev):
     assert dev.query(query) == flushed(dev, "one_instant") == [("2026-01-31 08:00:00", True)]
 
 
+def test_a_time_converts_an_offset_to_utc(dev):
+    dev.command("topic", "create", "alarms")
+    times = ["01:00:00+02:00", "18:00:00-05:00", "2026-01-31T23:00:00Z", "23:00"]
+    dev.produce("alarms", [json.dumps({"rings": it, "more": [it]}) for it in times])
+    dev.query("CREATE SOURCE alarms (rings time, more time[]) FROM KAFKA")
+
+    query = "SELECT DISTINCT rings::text, more[1] = rings FROM alarms"
+    assert dev.query(query) == [("23:00:00", True)]
+
+
 def test_an_inferred_date_holds_no_time_of_day(dev):
     dev.command("topic", "create", "stays")
     dev.produce("stays", ['{"day": "2026-01-31"}'])

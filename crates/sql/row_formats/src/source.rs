@@ -92,7 +92,7 @@ pub struct TopicSource {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TimeRules {
-    /// Whether its columns of the type `timestamp` convert a time with an offset to UTC. Those of
+    /// Whether its `timestamp` and `time` columns convert a time with an offset to UTC. Those of
     /// release 0.5.0 keep dropping the offset, because times that move back would be late.
     pub converts_offsets: bool,
     /// The columns of the type `date` that nobody has declared. A time of day does not fit them.
@@ -186,10 +186,10 @@ pub enum Envelope {
 }
 
 impl TopicSource {
-    /// Whether it has a column of the type `timestamp`, or of an array of that.
+    /// Whether it has a column of the type `timestamp` or `time`, or of an array of those.
     pub fn has_zoneless_times(&self) -> bool {
         let mut kinds = self.description.columns.iter().map(|it| it.kind());
-        kinds.any(|it| it.element().unwrap_or(it) == Type::Timestamp)
+        kinds.any(|it| matches!(it.element().unwrap_or(it), Type::Timestamp | Type::Time))
     }
 
     /// Whether it reads `10:00+02:00` as 10:00 in such a column.

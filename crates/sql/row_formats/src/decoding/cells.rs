@@ -179,6 +179,10 @@ impl Cells {
 
     pub(super) fn text_cell(&self, index: usize, text: &str) -> Result<Value> {
         let kind = self.text_kind(self.kind(index));
+        if kind == Type::Time && self.times.converts_offsets {
+            return self.read_cell(index, time_in_utc(text));
+        }
+
         let counted = self.counted_time(text, kind);
         self.read_cell(index, counted.unwrap_or_else(|| parse_text(text, kind)))
     }
@@ -222,6 +226,19 @@ impl Cells {
     }
 
     fn json_value(&self, json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
+        if self.times.converts_offsets {
+            match (json, kind) {
+                (Json::String(text), Type::Time) => return time_in_utc(text),
+                (Json::Array(items), Type::Array(Type::Time)) => {
+                    let items = items
+                        .iter()
+                        .map(|it| self.json_value(it, Type::Time, conventions));
+                    return Ok(Value::array(items.collect::<Result<_>>()?));
+                }
+                _ => {}
+            }
+        }
+
         let counted = match json {
             Json::Number(digits) => self.counted_time(digits, kind),
             // Protobuf writes its long numbers as strings.
@@ -247,6 +264,25 @@ fn may_round(column: &Column) -> bool {
             column.kind.element().unwrap_or(column.kind),
             Type::Numeric | Type::Time | Type::Timestamp | Type::TimestampTz
         )
+}
+
+/// Reads a time of day, and converts one with an offset to UTC.
+fn time_in_utc(text: &str) -> Result<Value> {
+    let time = parse_text(text, Type::Time)?;
+    if text
+        .bytes()
+        .all(|it| matches!(it, b'0'..=b'9' | b':' | b'.'))
+    {
+        return Ok(time);
+    }
+
+    // Only a timestamp heeds an offset, and it needs a date.
+    let instant = parse_text(text, Type::TimestampTz)
+        .or_else(|_| parse_text(&format!("2000-01-01 {text}"), Type::TimestampTz))?;
+    Ok(match instant {
+        Value::Timestamp(micros) => Value::Time(micros.rem_euclid(DAY_MICROS)),
+        _ => time,
+    })
 }
 
 /// Whether a text has a date with another time than midnight.

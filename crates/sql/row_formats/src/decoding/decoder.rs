@@ -277,6 +277,12 @@ impl SourceDecoder {
         let cells = &self.cells;
         let first = self.key[0];
         if self.source.key_format == RecordFormat::Kafka {
+            if cells.kind(first) == Type::Time
+                && let Ok(text) = str::from_utf8(bytes)
+            {
+                return Ok(vec![cells.text_cell(first, text)?]);
+            }
+
             let value = kafka_keys::value_of(bytes, cells.text_kind(cells.kind(first)));
             return Ok(vec![cells.read_cell(first, value)?]);
         }

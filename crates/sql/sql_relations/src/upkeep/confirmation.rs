@@ -58,9 +58,10 @@ async fn publishes_partial_result(relations: &Relations, view: &Relation) -> boo
 }
 
 fn dropped_offsets_note(source: &Relation) -> Problem {
-    let what = "keeps dropping the offset of a time in its `timestamp` columns, which a new source \
-                converts to UTC";
-    let next_step = "if its records have offsets, declare those columns as `timestamptz`";
+    let what = "keeps dropping the offset of a time in its `timestamp` and `time` columns, which a \
+                new source converts to UTC";
+    let next_step = "if its records have offsets, declare a `timestamp` as `timestamptz`, and a \
+                     `time` as `text`";
     Problem {
         is_note: true,
         ..Problem::of(source, what.to_owned(), next_step)

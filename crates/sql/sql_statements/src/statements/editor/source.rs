@@ -125,9 +125,9 @@ impl Editor<'_> {
         if client.control.wait(Box::pin(check))?.is_err() {
             source.times.converts_offsets = false;
             self.warnings.push(
-                "the timestamp columns of this source drop the offset of a time, because the \
-                 upgrade is not confirmed yet; if its records have offsets, declare those columns \
-                 as timestamptz"
+                "the timestamp and time columns of this source drop the offset of a time, because \
+                 the upgrade is not confirmed yet; if its records have offsets, declare a \
+                 timestamp as timestamptz, and a time as text"
                     .to_owned(),
             );
         }
