@@ -148,6 +148,13 @@ def test_a_total_over_such_a_view_skips_no_bad_record_unasked(dev: Dev) -> None:
     with pytest.raises(psycopg.DataError, match="do not fit"):
         flushed(dev, "spoiled_sum")
 
+    total = "SELECT sum(id) FROM spoiled"
+    with dev.connect() as connection:
+        with pytest.raises(psycopg.DataError, match="does not fit the materialized view"):
+            connection.execute(total)
+        connection.execute("SET ksql.fail.on.deserialization.error = false")
+        assert connection.execute(total).fetchall() == [(3,)]
+
     dev.query("ALTER MATERIALIZED VIEW spoiled_sum SET (on_error = 'skip')")
     assert flushed(dev, "spoiled_sum") == [(3,)]
     dev.query("DROP SOURCE intact CASCADE")

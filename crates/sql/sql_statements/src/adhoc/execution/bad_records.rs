@@ -3,7 +3,7 @@ use super::Execution;
 use query::{Error, KeyRange, Result, Scan, SqlState};
 use sql_catalog::catalog::relation::Relation;
 use sql_relations::relations::sources::{bad_rows::BadRow, partial_rows::ReadableRows};
-use sql_runtime::runtime::omissions::FAILS_ON_BAD_RECORD;
+use sql_runtime::runtime::omissions::{FAILS_ON_BAD_RECORD, HOW_TO_SKIP};
 use std::{fmt::Display, mem::take, sync::atomic::Ordering::Relaxed};
 
 /// The bad rows of a source with a key, as one statement treats them. Other relations have none.
@@ -39,8 +39,7 @@ impl Execution {
         topic_id: &str,
         (partition, offset): (i32, i64),
     ) -> bool {
-        // The topic of a view with `retention` has no source at which a person could skip a record.
-        let Some(source) = relation.source().filter(|_| relation.is_source()) else {
+        let Some(source) = relation.source() else {
             return true;
         };
 
@@ -110,6 +109,17 @@ pub(crate) fn bad_record_error(
     reason: &dyn Display,
     hides_records: bool,
 ) -> Error {
+    // A view with `retention` has no source at which a person could skip a record.
+    if source.has_retention() {
+        let message = if hides_records {
+            "a record does not fit its materialized view".to_owned()
+        } else {
+            let name = source.full_name();
+            format!("a record does not fit the materialized view {name}: {reason}")
+        };
+        return Error::new(SqlState::DATA_EXCEPTION, message).with_hint(HOW_TO_SKIP);
+    }
+
     if hides_records {
         let error = Error::new(SqlState::DATA_EXCEPTION, "a record does not fit its source");
         return error.with_hint(
