@@ -220,6 +220,22 @@ def test_schemas_stay_apart(dev, origin, target, name, follow):
         assert [[*map(int, row.values())] for row in target.read(table)] == [values]
 
 
+def test_a_secret_url_of_sqlite_is_checked_with_merged_names(start_dev, origin, monkeypatch):
+    origin.query("CREATE SCHEMA ledger; CREATE TABLE ledger.bills (id int PRIMARY KEY)")
+    origin.query("CREATE TABLE payers (id int PRIMARY KEY)")
+    copy = Sqlite()
+    copy.query("CREATE TABLE ledger_bills (id integer PRIMARY KEY)")
+    copy.query("INSERT INTO ledger_bills VALUES (1)")
+    monkeypatch.setenv("COPY_URL", f"sqlite:{copy.file}")
+
+    dev = start_dev()
+    source = f"POSTGRES (url = '{origin.url}') FOR TABLES (payers, ledger.bills)"
+    dev.query(f"CREATE SOURCE books FROM {source}")
+    with pytest.raises(psycopg.Error, match="`ledger_bills` has rows"):
+        dev.query("CREATE SINK books FROM SCHEMA books INTO JDBC (url = SECRET 'env:COPY_URL')")
+    dev.query("DROP SOURCE books CASCADE")
+
+
 def test_a_file_keeps_merged_schemas(dev, postgres, name, tmp_path):
     create = f"CREATE SINK {name} FROM SCHEMA {name} INTO JDBC (url = '{postgres.url}'{{}});"
     dev.query(f"CREATE SCHEMA {name}")

@@ -23,6 +23,8 @@ pub const MANIFEST: &str = "mainstem.table.manifest";
 pub const EVENT_TARGET: &str = "mainstem.table.event.target";
 /// The first tables as a JSON array of names, for [`check`](crate::connector::Connector::check).
 pub const TARGETS: &str = "mainstem.table.targets";
+/// Their names if the target merges schemas. It is set if only the worker can tell that.
+pub const MERGED_TARGETS: &str = "mainstem.table.merged.targets";
 /// The id of the cluster, for the same check.
 pub const CLUSTER: &str = "mainstem.table.cluster";
 /// With it, the findings of that check under this key are warnings, and no obstacles.

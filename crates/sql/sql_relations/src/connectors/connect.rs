@@ -10,7 +10,7 @@ use host::random_seed;
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use serde_json::{Value, json};
-use sql_catalog::catalog::connectors::ManagedConnector;
+use sql_catalog::catalog::{connectors::ManagedConnector, replica::has_secret_url};
 use sql_runtime::connect_worker::{Worker, has_settings, is_outdated_worker};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -60,17 +60,22 @@ pub(super) enum Presence {
 }
 
 impl ConnectorClient<'_> {
-    /// Lets the connector try its settings on the other system. `targets` are a sink's tables.
+    /// Lets the connector try its settings on the other system. `targets` are the names of a
+    /// sink's tables in its target, and `tables` those which they have if it merges schemas.
     ///
     /// Returns warnings about their triggers, or about the tables of a sink that has its name in
     /// another cluster.
-    pub async fn validate(&self, targets: &[&str]) -> Result<Vec<String>> {
+    pub async fn validate(&self, targets: &[&str], tables: &[&str]) -> Result<Vec<String>> {
         self.check_worker_release().await?;
 
         let mut settings = self.settings();
         let mut warnings = Vec::new();
         if self.connector.delivers_tables() {
             settings.insert(table_sink::TARGETS.to_owned(), json!(targets).to_string());
+            if targets != tables && has_secret_url(&settings) {
+                let merged = json!(tables).to_string();
+                settings.insert(table_sink::MERGED_TARGETS.to_owned(), merged);
+            }
 
             let cluster_id = self.cluster_id.clone().unwrap_or_default();
             settings.insert(table_sink::CLUSTER.to_owned(), cluster_id);

@@ -159,7 +159,8 @@ impl ManagedConnectors {
         })
     }
 
-    /// Returns the names under which a sink's target gets some tables, as its worker would.
+    /// Returns the names under which a sink's target gets some tables. Behind a secret URL, its
+    /// worker may still find a target that merges schemas.
     pub async fn names_in_target(&self, sink: &ManagedConnector, tables: &[&str]) -> Vec<String> {
         let keeps_schemas = sink.settings.get(SCHEMAS).is_some_and(|it| it == "keep");
         let (Role::SchemaSink { input, .. }, true) = (&sink.role, keeps_schemas) else {

@@ -14,7 +14,7 @@ use connect_api::{
     config_def::{Config, Settings},
     connector::{Connector, Finding, Step},
     record::SinkRecord,
-    table_sink::{TARGETS, TableTarget},
+    table_sink::{MERGED_TARGETS, TARGETS, TableTarget},
 };
 
 /// All tasks of a sink are equal: they share the partitions of the topics.
@@ -38,8 +38,13 @@ impl SinkConnector {
     /// Connects, and looks for the tables that the topics need.
     async fn examine(&self) -> Result<Vec<Finding>, DatabaseError> {
         if let Some(targets) = self.written.get(TARGETS) {
+            let target = self.target();
+            let targets = match self.written.get(MERGED_TARGETS) {
+                Some(merged) if !target.keeps_schemas() => merged,
+                _ => targets,
+            };
             let names: Vec<String> = serde_json::from_str(targets).unwrap_or_default();
-            return self.target().examine(&self.written, &names).await;
+            return target.examine(&self.written, &names).await;
         }
 
         let mut database =

@@ -371,7 +371,7 @@ impl Editor<'_> {
             .wait(connectors.names_in_target(&connector, &tables))?;
         let targets = Vec::from_iter(names.iter().map(String::as_str));
         self.warnings
-            .extend(client.control.wait(remote.validate(&targets))??);
+            .extend(client.control.wait(remote.validate(&targets, &tables))??);
 
         let message = format!(
             "Created the {} {}.",
