@@ -185,6 +185,9 @@ pub(crate) struct Content {
     origin_steps: BTreeSet<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     result_time: Option<ResultTime>,
+    /// Unused here, because every plan admits such rows. Release 0.5.0 needs it after a rollback.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    admits_rows_of_open_windows: bool,
     /// Release 0.4.0 runs the plan correctly without it.
     #[serde(default, skip_serializing_if = "past::Past::is_whole")]
     past: past::Past,
@@ -223,6 +226,7 @@ impl Content {
             state_numbers: BTreeMap::new(),
             result_time: graph.result_time,
             origin_steps: BTreeSet::new(),
+            admits_rows_of_open_windows: false,
             past: past::Past::default(),
         }
     }
@@ -344,6 +348,7 @@ impl ViewPlan {
                 version: VERSION,
                 warnings: Vec::new(),
                 zone: Zone::utc(),
+                admits_rows_of_open_windows: false,
                 ..Content::clone(&plan.0)
             };
             Self(Arc::new(content)).to_stored()
