@@ -239,12 +239,14 @@ impl EventTime {
             time_micros,
         };
         let clock = self.clocks.entry(source).or_default();
-        if !self.open_windows.can_close(source) {
+        let can_close = self.open_windows.can_close(source);
+        if !can_close && self.job.counts_rows_in_any_order() {
             clock.note(arrival, &timed.rules);
             return Some(0);
         }
 
-        let has_open_window = |time, limit| self.open_windows.contain(source, time, limit);
+        let has_open_window =
+            |time, limit| can_close && self.open_windows.contain(source, time, limit);
         if clock.admit_excusing(arrival, &timed.rules, has_open_window) {
             return Some(0);
         }

@@ -142,6 +142,12 @@ impl ViewJob {
         !self.plan.emits() && self.is_upgrade_confirmed.load(Relaxed) && !self.has_chosen_skipping()
     }
 
+    /// Whether a source whose watermark closes nothing has no late rows. Until the upgrade is
+    /// confirmed, a total without windows drops them, as it would after a rollback.
+    pub(crate) fn counts_rows_in_any_order(&self) -> bool {
+        self.plan.emits() || self.is_upgrade_confirmed.load(Relaxed)
+    }
+
     /// A sink of closed windows has no result that it could withhold, and can take no event back.
     /// It is started again from time to time.
     pub(crate) fn must_stop_before(&self, records: &BadRecords) -> bool {
