@@ -81,6 +81,8 @@ pub struct Execution {
     views: ViewReads,
     stored_rows: stored::StoredRows,
     source_snapshots: sources::SourceSnapshots,
+    /// Set at the first bad record.
+    is_upgrade_confirmed: OnceLock<bool>,
     admission: OnceLock<Admission>,
     progress: Arc<Mutex<QueryProgress>>,
     /// The caller's share of the memory for rows.
@@ -125,6 +127,7 @@ impl Execution {
             views: ViewReads::default(),
             stored_rows: Mutex::default(),
             source_snapshots: Mutex::default(),
+            is_upgrade_confirmed: OnceLock::new(),
             admission: OnceLock::default(),
             progress: Arc::default(),
             row_memory,

@@ -1,5 +1,6 @@
 //! Decides whether a statement fails at a bad record of a source, or goes on without it.
 use super::Execution;
+use client::protocol::release::Cause;
 use query::{Error, KeyRange, Result, Scan, SqlState};
 use sql_catalog::catalog::relation::Relation;
 use sql_relations::relations::sources::{bad_rows::BadRow, partial_rows::ReadableRows};
@@ -45,7 +46,24 @@ impl Execution {
 
         let session_skips = self.session.properties.contains_key(FAILS_ON_BAD_RECORD)
             && !self.engine.is_enabled(&self.session, FAILS_ON_BAD_RECORD);
-        session_skips || source.skips(topic_id, partition, offset)
+        session_skips || source.skips(topic_id, partition, offset) || !self.is_upgrade_confirmed()
+    }
+
+    /// Like a materialized view, a query begins to fail at bad records when the upgrade is confirmed.
+    fn is_upgrade_confirmed(&self) -> bool {
+        *self.is_upgrade_confirmed.get_or_init(|| {
+            let commands = &self.runner.service.commands;
+            if commands.confirmation().load(Relaxed) {
+                return true;
+            }
+
+            let check = commands.check_new_format("a query that fails at a bad record");
+            match self.control.wait(Box::pin(check)) {
+                // An outage must not turn the error into a partial result.
+                Ok(Err(refused)) => matches!(refused.cause, Cause::Unknown(_)),
+                Ok(Ok(())) | Err(_) => true,
+            }
+        })
     }
 
     /// `relation` must have a copy.
