@@ -60,6 +60,12 @@ pub fn difference(previous: &Definition, new: &Meaning<'_>) -> Difference {
         .fold(of_plans, Difference::max)
 }
 
+/// Whether the previous plan and sources can serve unchanged, whatever the options are.
+pub fn reads_and_computes_alike(previous: &Definition, new: &Meaning<'_>) -> bool {
+    let reads_alike = |index| continues_source(previous, new, index);
+    previous.plan.computes_like(new.plan) && (0..new.sources.len()).all(reads_alike)
+}
+
 fn source_difference(previous: &Definition, new: &Meaning<'_>, index: usize) -> Difference {
     match (&previous.sources[index], &new.sources[index]) {
         (

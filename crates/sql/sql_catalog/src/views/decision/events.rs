@@ -14,8 +14,10 @@ use super::{
     history::expired_records,
 };
 use crate::{
-    catalog::definition::{Definition, Extent, ViewSource},
-    views::state_reuse::{Difference, continues_source, continues_stream, difference},
+    catalog::definition::{Definition, DefinitionKind, Extent, ViewSource},
+    views::state_reuse::{
+        Difference, continues_source, continues_stream, difference, reads_and_computes_alike,
+    },
 };
 use postgres_wire::codes::NOT_IN_PREREQUISITE_STATE;
 use query::Error;
@@ -41,7 +43,7 @@ impl<'a> Decider<'a, '_> {
             return Ok(go(Way::Rebuild(None), []));
         };
         let loss = format!("the edit would forget what is stored of earlier events: {reason}");
-        let Some(revised) = self.with_same_state() else {
+        let Some(mut revised) = self.with_same_state() else {
             return self.lose_state(
                 loss,
                 "The state goes on only if the edit keeps the workers, and the rows that joins, \
@@ -49,9 +51,15 @@ impl<'a> Decider<'a, '_> {
             );
         };
 
-        // A server of the previous release would take such a replacement for finished.
+        // A server of the previous release would take such a replacement for finished. That harms
+        // no state if the plan and the sources stay as they are.
         if !self.is_upgrade_confirmed()? {
-            return self.lose_state(loss, "To keep it, first run mainstem upgrade confirm.");
+            let changes_only_options = matches!(previous.kind, DefinitionKind::Events { .. })
+                && reads_and_computes_alike(previous, &new.meaning());
+            if !changes_only_options {
+                return self.lose_state(loss, "To keep it, first run mainstem upgrade confirm.");
+            }
+            revised = previous.clone();
         }
         if !self.is_intact(Which::Previous, previous)? {
             return self.lose_state(loss, "The state cannot go on, because a topic is gone.");
