@@ -1056,7 +1056,7 @@ const SUITES: &[Suite] = &[
             "test_a_later_edit_does_not_mix_them_either",
             "test_the_earlier_statement_brings_them_back",
             "test_events_that_a_query_needs_are_a_loss",
-            "test_the_old_statement_undoes_a_loss_after_a_drop",
+            "test_a_loss_is_refused_also_after_a_drop",
             "test_all_layers_follow_another_type",
             "test_an_error_names_its_record_which_can_be_skipped",
         ],
