@@ -112,13 +112,13 @@ impl<'a> Feed<'a> {
         };
 
         self.require_whole(to)?;
+        self.bad_records.merge(&changes.bad_records);
+        self.warn(to);
+
         let moment = self.output.begin(Some(&from.moment), to);
         for change in changes.net() {
             self.output.send_change(&moment, change)?;
         }
-
-        self.bad_records.merge(&changes.bad_records);
-        self.warn(to);
         self.output.commit_if_due(moment)?;
         Ok(Coverage::Complete)
     }
@@ -132,6 +132,13 @@ impl<'a> Feed<'a> {
     ) -> Result<Coverage> {
         self.require_whole(snapshot)?;
 
+        // A client that fetches only one row must have heard what the rows lack. Only of a source
+        // without a key is that unknown until its records are read.
+        let is_appended = matches!(snapshot.rows, Rows::Appended(_));
+        if !is_appended {
+            self.warn(snapshot);
+        }
+
         let follower = &self.subscriber.follower;
         let moment = self.output.begin(position, snapshot);
         let mut reader = ChangeReader {
@@ -144,7 +151,9 @@ impl<'a> Feed<'a> {
             Some(earlier) => reader.read_since(earlier, old_rows)?,
             None => reader.read_all().map(|()| Coverage::Complete)?,
         };
-        self.warn(snapshot);
+        if is_appended {
+            self.warn(snapshot);
+        }
 
         // Gaps in a source are mostly transaction markers, and a slow client would never get a commit.
         if coverage == Coverage::Complete || follower.decoder.is_some() {
