@@ -180,9 +180,9 @@ def test_a_script_creates_the_sinks_again_that_have_waited(dev):
     assert project.target("copy") == [("Bern", 10), ("Oslo", 20)]
     with pytest.raises(psycopg.Error, match="already exists"):
         project.run("CREATE SINK @.passed FROM @.tapped INTO KAFKA (topic = '@-passed')")
-    with pytest.raises(psycopg.Error, match="on_cascade was removed"):
-        project.run("CREATE SINK @.old FROM @.mart INTO KAFKA (topic = 'x', on_cascade = 'drop')")
-    project.run("CREATE SINK @.old FROM @.mart INTO KAFKA (topic = '@-old', on_cascade = 'wait')")
+    for target in ["KAFKA (topic = 'x'", "JDBC (url = 'sqlite:old.db'"]:
+        with pytest.raises(psycopg.Error, match="on_cascade was removed"):
+            project.run(f"CREATE SINK @.old FROM @.mart INTO {target}, on_cascade = 'wait')")
 
 
 def test_a_waiting_sink_reports_an_input_that_does_not_fit(dev):

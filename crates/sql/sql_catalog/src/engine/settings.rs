@@ -20,6 +20,9 @@ use web::{Dialect, SecuritySettings};
 
 type Settings = BTreeMap<String, String>;
 
+/// A value of `mainstem.sql.views.history` up to release 0.5.0.
+pub(super) const REMOVED_PROTECT: &str = "protect";
+
 /// A setting of the server.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
@@ -221,7 +224,7 @@ settings! {
     File "mainstem.sql.user.max.stream.threads": Type::Integer(1, i32::MAX as u64), "",
         "The `num.stream.threads` that a user's new query gets if its session asks for more. If empty, 16 or two for each processor, whichever is more.";
     Session "mainstem.sql.views.history": Type::History, "",
-        "The default of a materialized view's option `history`: `keep` or `discard`. With `protect` or no value, a loss of history is refused. As a setting of the server, `discard` counts only after a DROP.";
+        "The default of a materialized view's option `history`: `keep` or `discard`. With no value, a loss of history is refused. As a setting of the server, `discard` counts only after a DROP.";
     File "state.dir": Type::Text, "",
         "Directory of the state, also as `ksql.streams.state.dir`. If empty, `$STATE_DIRECTORY` or a temporary directory.";
 }
@@ -575,10 +578,14 @@ impl Type {
                 is_one_of(["ksql", "postgres"]),
                 "postgres or ksql".to_owned(),
             ),
-            Self::History => (
-                is_one_of(["keep", "discard"]) || value.eq_ignore_ascii_case("protect"),
-                "keep, discard or protect".to_owned(),
+            Self::History if value.eq_ignore_ascii_case(REMOVED_PROTECT) => (
+                false,
+                format!(
+                    "keep or discard; {REMOVED_PROTECT} was removed and is now the default, so \
+                     leave the setting out"
+                ),
             ),
+            Self::History => (is_one_of(["keep", "discard"]), "keep or discard".to_owned()),
             Self::OffsetReset => (
                 is_one_of(["earliest", "latest"]),
                 "earliest or latest".to_owned(),

@@ -5,7 +5,9 @@
 //! settings were reviewed.
 use super::{
     Command, old_defaults,
-    settings::{Origin, SETTINGS, canonical, find, is_query_setting, review_overrides},
+    settings::{
+        Origin, REMOVED_PROTECT, SETTINGS, canonical, find, is_query_setting, review_overrides,
+    },
     to_text,
 };
 use config::policy::Notice;
@@ -143,8 +145,9 @@ pub(super) fn system_setting(
     let keeps = find(present, HISTORY).is_some_and(|it| it.trim().eq_ignore_ascii_case("keep"));
     let (name, value) = match (name, value.trim().to_ascii_lowercase().as_str(), keeps) {
         (KEEP, "true", _) => (HISTORY, "keep"),
-        (KEEP, "false", true) => (HISTORY, ""),
-        (PROTECT, "true", false) => (HISTORY, "protect"),
+        (KEEP, "false", true) | (PROTECT, "true", false) | (HISTORY, REMOVED_PROTECT, _) => {
+            (HISTORY, "")
+        }
         (PROTECT, "false", false) => (HISTORY, "discard"),
         // These two were independent, so neither takes back what the other has chosen.
         (KEEP | PROTECT, _, _) => return BTreeMap::new(),
@@ -177,7 +180,7 @@ mod tests {
         for (changes, expected) in [
             ("keep=true", "keep"),
             ("keep=true keep=false", ""),
-            ("protect=true keep=false", "protect"),
+            ("protect=false protect=true keep=false", ""),
             ("keep=true protect=false", "keep"),
             ("protect=true protect=false", "discard"),
         ] {
@@ -190,5 +193,11 @@ mod tests {
             }
             assert_eq!(settings[HISTORY], expected, "{changes}");
         }
+    }
+
+    #[test]
+    fn a_stored_protection_of_the_history_becomes_the_default() {
+        let present = [(HISTORY.to_owned(), "discard".to_owned())].into();
+        assert_eq!(system_setting(HISTORY, "Protect", &present)[HISTORY], "");
     }
 }

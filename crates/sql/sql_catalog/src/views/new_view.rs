@@ -36,7 +36,7 @@ impl HistorySettings {
     fn choose(&mut self, choice: Option<&str>) {
         match choice.map(|it| it.trim().to_ascii_lowercase()).as_deref() {
             Some("keep") => self.keeps = true,
-            Some("protect") => *self = Self::default(),
+            Some("") => *self = Self::default(),
             Some("discard") => {
                 self.keeps = false;
                 self.discards_after_drop = true;

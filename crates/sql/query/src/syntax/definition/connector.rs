@@ -133,16 +133,7 @@ impl Parser<'_> {
 
         self.expect("into")?;
         let system = self.label()?;
-        let mut options = self.system_options()?;
-
-        // Each sink of a relation or a query waits for its input, so these words change nothing.
-        if !matches!(input, SinkInput::Schema(_)) {
-            options.retain(|(option, value)| {
-                let waits =
-                    matches!(value, OptionValue::Plain(it) if it.eq_ignore_ascii_case("wait"));
-                !(waits && option == "on_cascade")
-            });
-        }
+        let options = self.system_options()?;
 
         Ok(CreateSink {
             name,

@@ -62,6 +62,9 @@ fn a_removed_setting_is_refused_with_what_replaces_it() {
         let error = check_setting(name, "true").expect_err(name);
         assert!(error.message.contains(successor), "{error}");
     }
+
+    let error = check_setting("mainstem.sql.views.history", "protect").unwrap_err();
+    assert!(error.message.contains("leave the setting out"), "{error}");
 }
 
 #[test]
