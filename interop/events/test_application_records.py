@@ -379,25 +379,19 @@ def test_upserts_keep_their_schemas_and_their_partitions(topics):
     ]
 
 
-def test_a_filter_of_a_bare_name_turns_no_avro_into_json(topics):
+def test_a_filter_of_a_bare_name_passes_avro_on(topics):
     fields = [("id", "int"), ("amount", "int")]
-    payback = topics.register("paybacks-value", *fields) + avro_bytes(*fields, id=1, amount=900)
+    prefix = topics.register("paybacks-value", *fields)
+    small, large = (prefix + avro_bytes(*fields, id=1, amount=it) for it in (5, 900))
     topics.create("paybacks", 1)
-    topics.send("paybacks", (None, payback))
+    topics.send("paybacks", (b"bob", small), (b"ada", large))
 
-    query = "SELECT * FROM paybacks WHERE amount > 500"
-    with pytest.raises(psycopg.Error, match="would write them as JSON"):
-        topics.sink("large_paybacks", query)
+    topics.sink("large_paybacks", "SELECT * FROM paybacks WHERE amount > 500")
+    assert [(it.key(), it.value()) for it in topics.output("large_paybacks")] == [(b"ada", large)]
 
-    # With a further column, a source would give JSON too.
-    topics.sink("doubled_paybacks", "SELECT *, 2 * amount AS twice FROM paybacks")
-
-    # Both ways that the hint names work.
-    topics.sink("json_paybacks", query, "format = 'json'")
-    assert [it.value() for it in topics.output("json_paybacks")] == [b'{"id":1,"amount":900}']
-    topics.run("CREATE SOURCE paybacks FROM KAFKA")
-    topics.sink("large_paybacks", query)
-    assert [it.value() for it in topics.output("large_paybacks")] == [payback]
+    # The target has got the schema, so its own bare name has the columns.
+    topics.sink("paid_back", "SELECT amount FROM large_paybacks")
+    assert [it.value() for it in topics.output("paid_back")] == [b'{"amount":900}']
 
 
 def test_omitted_formats_follow_the_topics(topics):

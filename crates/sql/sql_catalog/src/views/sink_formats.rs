@@ -10,6 +10,7 @@ use crate::catalog::{
 };
 use incremental::ViewPlan;
 use query::Column;
+use row_formats::source::undeclared::{RowRule, UndeclaredTopic};
 
 impl SchemaChoice {
     /// Returns the choice of a subject's latest version.
@@ -94,6 +95,9 @@ impl SinkOptions {
                 ViewSource::Topic(source) if self.may_pass(source, plan.columns()) => {
                     passable.push(&**source);
                 }
+                ViewSource::Undeclared(topic) if self.may_pass_bare(topic, plan.columns()) => {
+                    passable.push(&topic.fields);
+                }
                 _ => return None,
             }
         }
@@ -104,16 +108,33 @@ impl SinkOptions {
     }
 
     fn may_pass(&self, source: &TopicSource, selected: &[Column]) -> bool {
-        // A schema of the sink's own would have other names, and in Protobuf other numbers.
-        let is_named_format =
-            source.format.is_registered() && self.encoding == ValueEncoding::Format(source.format);
         // Whoever lists the columns of a source may leave fields out on purpose.
         let has_all_fields = source.warns_of_new_fields;
         let has_all_columns = source.generated.is_empty()
             && (source.key_columns.is_empty() || self.key.is_empty())
             && selected.iter().all(|it| source.has_column(&it.name));
 
-        (is_named_format || !self.has_format) && has_all_fields && has_all_columns
+        self.allows_format_of(source) && has_all_fields && has_all_columns
+    }
+
+    /// The same for the bare name of a topic with a schema. Its `*` has the key beside the fields.
+    fn may_pass_bare(&self, topic: &UndeclaredTopic, selected: &[Column]) -> bool {
+        let source = &topic.fields;
+        let is_of_record = |column: &Column| {
+            source.has_column(&column.name) || column.name.trim_end_matches('_') == "rowkey"
+        };
+
+        topic.rows == RowRule::ReadableValues
+            && source.can_have_reader_schema()
+            && self.allows_format_of(source)
+            && selected.iter().all(is_of_record)
+    }
+
+    fn allows_format_of(&self, source: &TopicSource) -> bool {
+        // A schema of the sink's own would have other names, and in Protobuf other numbers.
+        let is_named_format =
+            source.format.is_registered() && self.encoding == ValueEncoding::Format(source.format);
+        is_named_format || !self.has_format
     }
 
     /// Returns the options of the same sink, if it passes its records on.

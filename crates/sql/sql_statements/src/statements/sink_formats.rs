@@ -11,12 +11,12 @@
 use super::scope::Scope;
 use crate::adhoc::execution::planning::CompiledView;
 use postgres_wire::codes;
-use query::{Column, Error, Result, Type, quote_identifier};
-use row_formats::{encoder::subject_by_topic, source::undeclared::RowRule};
+use query::{Error, Result, Type};
+use row_formats::encoder::subject_by_topic;
 use schema::{SchemaId, registry::Registry};
 use sql_catalog::{
     catalog::{
-        definition::{Definition, ViewSource},
+        definition::Definition,
         errors::system_error,
         relation::Relation,
         sink::ValueEncoding,
@@ -77,7 +77,6 @@ impl NewSink<'_> {
             }
             if sink.omits_format() && earlier.is_none() {
                 self.take_schema_of_source(&mut sink, &compiled)?;
-                self.check_bare_name(&compiled)?;
             }
         }
 
@@ -101,35 +100,6 @@ impl NewSink<'_> {
             sink.set_key_format(RecordFormat::Json);
         }
         Ok(())
-    }
-
-    /// Refuses to turn whole records with a schema into JSON, only because their topic has no source.
-    fn check_bare_name(&self, compiled: &CompiledView) -> Result<()> {
-        let [ViewSource::Undeclared(undeclared)] = &compiled.sources[..] else {
-            return Ok(());
-        };
-
-        let source = &undeclared.fields;
-        let would_pass_with_source = undeclared.rows == RowRule::ReadableValues
-            && source.can_have_reader_schema()
-            && compiled.plan.emits()
-            && are_whole_records(compiled.plan.columns(), source)
-            && self.may_pass(&[source])?;
-        if !would_pass_with_source {
-            return Ok(());
-        }
-
-        let topic = &source.topic;
-        let message = format!(
-            "the records of the topic {topic} have a schema, and without a source the sink would \
-             write them as JSON"
-        );
-        let name = quote_identifier(topic);
-        let hint = format!(
-            "To pass them on unchanged, first run CREATE SOURCE {name} FROM KAFKA, and select *. \
-             Otherwise give the sink the option format or schema."
-        );
-        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message).with_hint(hint))
     }
 
     fn choose_key_format(&self, sink: &mut SinkOptions, compiled: &CompiledView) -> Result<()> {
@@ -244,17 +214,6 @@ impl NewSink<'_> {
         let records = found.map_err(system_error)?.records;
         Ok(Vec::from_iter(records.into_iter().map(|(_, it)| it)))
     }
-}
-
-/// Whether these are the columns of `*` in a topic's bare name, which has the key too.
-fn are_whole_records(selected: &[Column], source: &TopicSource) -> bool {
-    let fields = &source.description.columns;
-    let is_selected = |name: &str| selected.iter().any(|it| it.name == name);
-    let is_of_record = |column: &Column| column.name == "rowkey" || source.has_column(&column.name);
-
-    !fields.is_empty()
-        && fields.iter().all(|it| is_selected(&it.name))
-        && selected.iter().all(is_of_record)
 }
 
 type RegistryResult<T> = std::result::Result<T, schema::Error>;

@@ -4,6 +4,7 @@ use crate::adhoc::execution::planning::CompiledView;
 use incremental::ViewPlan;
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
+use row_formats::source::undeclared::RowRule;
 use sql_catalog::{
     catalog::{definition::ViewSource, relation::Relation},
     views::options::{SinkOptions, ViewOptions},
@@ -74,7 +75,12 @@ fn check_passed_records(scope: &Scope<'_>, view: &CompiledView) -> Result<()> {
         }
 
         let topic = source.topic();
-        if !matches!(source, ViewSource::Topic(_)) {
+        let can_pass = match source {
+            ViewSource::Topic(_) => true,
+            ViewSource::Undeclared(bare) => bare.rows == RowRule::ReadableValues,
+            ViewSource::Records(_) | ViewSource::Table(_) | ViewSource::View { .. } => false,
+        };
+        if !can_pass {
             let message = format!("only a source can pass the records of the topic {topic} on");
             return Err(
                 Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint(format!(

@@ -41,8 +41,12 @@ pub(crate) fn schema_provider(
     let wait = Arc::clone(wait);
 
     Box::new(move |PassedSchema { source, is_key, id }| {
-        let ViewSource::Topic(source) = &sources[source] else {
-            return Ok(());
+        let source = match &sources[source] {
+            ViewSource::Topic(source) => &**source,
+            ViewSource::Undeclared(undeclared) => &undeclared.fields,
+            ViewSource::Records(_) | ViewSource::Table(_) | ViewSource::View { .. } => {
+                return Ok(());
+            }
         };
         let copy = SchemaCopy {
             registry: &*registry,
