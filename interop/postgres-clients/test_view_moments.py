@@ -226,6 +226,21 @@ class TestOneServer:
         assert sum("never true" in it for it in warnings) == 2
 
 
+class TestTwoServers:
+    def test_a_view_has_the_commits_of_another_server(self, start_sql_server: StartServer) -> None:
+        servers = [start_sql_server(kafka(), service="balanced") for _ in range(2)]
+        servers[0].query("CREATE TABLE balanced (id int PRIMARY KEY)")
+        create(servers[0], balanced_ids="SELECT id FROM balanced")
+        create(servers[0], balanced_count="SELECT count(*) FROM balanced_ids")
+        listing = "SELECT count(*) FROM pg_class WHERE relname = 'balanced_count'"
+        until(lambda: servers[1].query(listing) == [(1,)])
+        servers[1].query("FLUSH balanced_count")
+
+        for number, index in enumerate([0, 0, 1, 0, 1, 1], start=1):
+            servers[index].query(f"INSERT INTO balanced VALUES ({number})")
+            assert read(servers[1 - index], "TABLE balanced_count") == ((number,), "")
+
+
 class TestFaults:
     def test_views_meet_across_servers_through_a_kill_a_swap_and_new_partitions(
         self, start_sql_server: StartServer

@@ -6,6 +6,7 @@
 use crate::{
     Commit, Error, Moment, Result, RowRecord, TableId, TableState, TopicIdentity, VERSION_HEADER,
     commit::JournalEntries,
+    foreign_commits::ForeignCommits,
     journal::{MOMENT_KEY, to_json},
     log::{JournalTail, Log},
 };
@@ -19,6 +20,7 @@ use client::{
 };
 use std::{
     hash::{BuildHasher, RandomState},
+    sync::Arc,
     time::Duration,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -44,6 +46,7 @@ pub struct Writer {
     tail: JournalTail,
     /// Is set between commits. Unless it has been fenced, `tail` has the last moment.
     producer: Option<TransactionalProducer>,
+    foreign_commits: Arc<ForeignCommits>,
 }
 
 enum Attempt {
@@ -62,7 +65,13 @@ impl Writer {
             journal: Log::new(cluster, journal),
             tail: JournalTail::default(),
             producer: None,
+            foreign_commits: Arc::new(ForeignCommits::new(cluster, journal)),
         }
+    }
+
+    /// Returns what tells the commits of all other writers from those of this one.
+    pub fn foreign_commits(&self) -> Arc<ForeignCommits> {
+        Arc::clone(&self.foreign_commits)
     }
 
     /// Commits a transaction, and returns when all readers can see it.
@@ -128,6 +137,7 @@ impl Writer {
             return Ok(Attempt::Aborted);
         };
 
+        self.foreign_commits.note_own(self.tail.position, offset);
         match transaction.commit().await {
             Ok(()) => self.producer = bulk_timeout.is_none().then_some(producer),
             Err(error) => {

@@ -25,6 +25,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_views.py");
     check(session, "test_materialized.py");
     check(session, "test_view_moments.py::TestOneServer");
+    check(session, "test_view_moments.py::TestTwoServers");
     check(session, "test_view_families.py::TestMembers");
     check(session, "test_sleeping_views.py::TestOneServer");
     check(session, "test_view_scale.py");

@@ -35,7 +35,7 @@ use std::{
     sync::{Arc, Weak},
     time::{Duration, Instant},
 };
-use table::{CopySpace, copy::Namespace};
+use table::{CopySpace, ForeignCommits, copy::Namespace};
 use tokio::{
     sync::{MappedMutexGuard, MutexGuard},
     task::{JoinHandle, yield_now},
@@ -48,6 +48,8 @@ pub(super) const TOMBSTONE_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(2);
 /// The log is followed for so long after the last statement.
 const FOLLOW_TIME: Duration = Duration::from_secs(300);
+const UNLISTED_JOURNAL: &str = "the rows may lack your latest writes on other servers, because \
+    the journal of a table does not answer";
 
 pub struct ResultCopy {
     log: ResultLog,
@@ -90,25 +92,42 @@ impl ResultCopy {
 
     /// Reads the log to its present end, which may lie within an epoch.
     pub(super) async fn latest(&self) -> Result<Content> {
-        let replica = Box::pin(self.catch_up()).await?;
+        let end = self.log.end().await?;
+        let replica = Box::pin(self.catch_up(end)).await?;
         Ok(Content {
             namespace: replica.rows.space().clone(),
             marker: replica.position().marker,
         })
     }
 
-    /// Returns `None` unless the log ends with a whole epoch of this generation or a later one.
+    /// Returns `None` unless the log ends with a whole epoch of this generation or a later one. The
+    /// journals learn their present ends.
     pub(super) async fn snapshot(
         &self,
         view: &Definition,
         indexes: &IndexList,
+        journals: &[Arc<ForeignCommits>],
     ) -> Result<Option<ViewSnapshot>> {
-        let mut replica = Box::pin(self.with_indexes(indexes)).await?;
+        let mut warning = None;
+        let end = if journals.is_empty() {
+            self.log.end().await?
+        } else if let Some(end) = self.log.end_with(journals).await {
+            end
+        } else {
+            warning = Some(UNLISTED_JOURNAL.to_owned());
+            self.log.end().await?
+        };
+
+        let mut replica = Box::pin(self.with_indexes(indexes, end)).await?;
         let position = replica.position().clone();
         let rows = replica.rows.snapshot()?;
         drop(replica);
 
-        ViewSnapshot::at(rows, position, view)
+        let mut snapshot = ViewSnapshot::at(rows, position, view)?;
+        if let Some(snapshot) = &mut snapshot {
+            snapshot.warnings.extend(warning);
+        }
+        Ok(snapshot)
     }
 
     /// Collects the epochs that anybody reads from now on, until the result is dropped.
@@ -138,7 +157,8 @@ impl ResultCopy {
 
     async fn maintain(&self) -> Result<()> {
         let declared = (self.declared_indexes)();
-        let mut replica = self.with_indexes(&declared).await?;
+        let end = self.log.end().await?;
+        let mut replica = self.with_indexes(&declared, end).await?;
 
         // The build may have taken long.
         let declared = (self.declared_indexes)();
@@ -147,11 +167,15 @@ impl ResultCopy {
 
     /// Catches up, and builds the indexes that are missing. Other statements can read between the
     /// steps of that, and each step is kept if this one is canceled.
-    async fn with_indexes(&self, indexes: &IndexList) -> Result<MappedMutexGuard<'_, Replica>> {
+    async fn with_indexes(
+        &self,
+        indexes: &IndexList,
+        mut end: i64,
+    ) -> Result<MappedMutexGuard<'_, Replica>> {
         // A statement builds its own index if that is not committed, or was dropped meanwhile.
         let is_declared = |columns: &Vec<_>| (self.declared_indexes)().contains(columns);
         loop {
-            let mut replica = self.catch_up().await?;
+            let mut replica = self.catch_up(end).await?;
             let Some(missing) = indexes
                 .iter()
                 .find(|it| !replica.rows.has_index(it) && is_declared(it))
@@ -162,13 +186,13 @@ impl ResultCopy {
             blocking(|| replica.rows.build_index(missing))?;
             drop(replica);
             yield_now().await;
+            end = self.log.end().await?;
         }
     }
 
-    /// Reads to the present end, and on to the next marker if that comes soon.
-    async fn catch_up(&self) -> Result<MappedMutexGuard<'_, Replica>> {
-        // Statements wait for the broker side by side, and only then for each other.
-        let mut end = self.log.end().await?;
+    /// Reads to an end that the broker has just reported, and on to the next marker if that comes
+    /// soon. So statements wait for the broker side by side, and only then for each other.
+    async fn catch_up(&self, mut end: i64) -> Result<MappedMutexGuard<'_, Replica>> {
         let mut slot = self.replica.lock().await;
         if slot
             .as_ref()

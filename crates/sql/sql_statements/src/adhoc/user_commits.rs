@@ -1,7 +1,7 @@
 //! Remembers what each user has committed on this server, so that a read on any connection has it.
 //!
 //! A pool gives each statement another connection, so a session's own commits are not enough. The
-//! commits of other users make no read wait.
+//! commits of other users make no read wait. Those of other servers are in [`table::ForeignCommits`].
 use parking_lot::Mutex;
 use sql_catalog::catalog::{
     objects::Objects,

@@ -206,6 +206,7 @@ fn await_own_commits(subscriber: &Subscriber, request: &Request) -> Result<()> {
 
     let execution = subscriber.execution()?;
     execution.await_own_writes(follower.view.id, definition)?;
+    execution.await_foreign_commits(&follower.view, definition)?;
     while let Some(warning) = follower.control.warnings.pop() {
         request.warnings.push(warning);
     }

@@ -13,7 +13,8 @@ use std::{
     sync::Arc,
 };
 use table::{
-    CopySpace, Reader, ReaderHost, RowCodec, Snapshot, TableId, TopicIdentity, Writer,
+    CopySpace, ForeignCommits, Reader, ReaderHost, RowCodec, Snapshot, TableId, TopicIdentity,
+    Writer,
     copy::{IndexList, Namespace},
 };
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
@@ -36,6 +37,7 @@ struct Journal {
     reader: Arc<AsyncMutex<Reader>>,
     held: Arc<HeldReader>,
     writer: Arc<AsyncMutex<Writer>>,
+    foreign_commits: Arc<ForeignCommits>,
 }
 
 impl StoredTables {
@@ -103,6 +105,11 @@ impl StoredTables {
         Ok(self.journal(journal)?.writer.lock_owned().await)
     }
 
+    /// Returns what this server knows of the commits that other servers make to a journal.
+    pub fn foreign_commits(&self, journal: &TopicIdentity) -> Result<Arc<ForeignCommits>> {
+        Ok(self.journal(journal)?.foreign_commits)
+    }
+
     /// Returns an empty map on the disk, which is deleted when it is dropped.
     pub fn temporary_space(&self) -> Result<CopySpace> {
         Ok(self.storage.temporary_space().map_err(table::Error::Disk)?)
@@ -136,10 +143,14 @@ impl StoredTables {
     fn journal(&self, topic: &TopicIdentity) -> Result<Journal> {
         let cluster = self.applications()?.cluster();
         let mut journals = self.journals.lock();
-        let journal = journals.entry(topic.clone()).or_insert_with(|| Journal {
-            reader: Arc::new(Reader::new(cluster, topic).into()),
-            held: Arc::new(HeldReader::new(cluster, topic)),
-            writer: Arc::new(Writer::new(cluster, topic).into()),
+        let journal = journals.entry(topic.clone()).or_insert_with(|| {
+            let writer = Writer::new(cluster, topic);
+            Journal {
+                reader: Arc::new(Reader::new(cluster, topic).into()),
+                held: Arc::new(HeldReader::new(cluster, topic)),
+                foreign_commits: writer.foreign_commits(),
+                writer: Arc::new(writer.into()),
+            }
         });
         Ok(journal.clone())
     }

@@ -3,8 +3,8 @@ use super::{TOMBSTONE_RETENTION_MS, watch::Watchers};
 use crate::relations::sources::copy::has_tombstones;
 use bytes::Bytes;
 use client::{
-    Cluster, TopicPartition,
-    admin::OffsetSpec,
+    Admin, Cluster, TopicPartition,
+    admin::{IsolationLevel, OffsetSpec},
     consumer::{Consumer, End, FetchedBatch, OnOutOfRange, Start},
 };
 use incremental::{Coverage, CoveredTables};
@@ -20,16 +20,23 @@ use sql_views::{
     results::{FAILURE, LoggedRow, MARKER, Marker, ROW},
 };
 use std::{
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
-use table::copy::{LocalCopy, Namespace, Origin, RecordMark, RowFormat, Upserts};
+use table::{
+    ForeignCommits,
+    copy::{LocalCopy, Namespace, Origin, RecordMark, RowFormat, Upserts},
+};
+use tokio::time::timeout;
 
 const FETCH_BYTES: usize = 4 << 20;
 /// A position that only passes a transaction marker ends no poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(2);
 /// A generation may have stopped within an epoch, and its successor needs the copy, too.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A journal without a leader must not keep the rows of a view from its readers.
+const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 struct LoggedRows;
@@ -82,6 +89,26 @@ impl ResultLog {
             .map_err(system_error)?
             .remove(&self.partition)
             .unwrap_or(0))
+    }
+
+    /// The same, and the request also tells some journals their ends. Returns `None` if one of them
+    /// does not answer.
+    pub(super) async fn end_with(&self, journals: &[Arc<ForeignCommits>]) -> Option<i64> {
+        let partition_of = |it: &ForeignCommits| TopicPartition::new(it.journal().name.as_str(), 0);
+        let mut requested = BTreeMap::from([(self.partition.clone(), OffsetSpec::Latest)]);
+        for journal in journals {
+            requested.insert(partition_of(journal), OffsetSpec::Latest);
+        }
+
+        let admin = Admin::new(&self.cluster);
+        let listing = admin.list_offsets(&requested, IsolationLevel::ReadCommitted);
+        let listed = timeout(JOURNAL_TIMEOUT, listing).await.ok()?;
+        let ends: BTreeMap<_, _> = listed.all().ok()?;
+
+        for journal in journals {
+            journal.note_end(ends.get(&partition_of(journal))?.offset?);
+        }
+        ends.get(&self.partition)?.offset
     }
 
     async fn read_from(&self, offset: i64) -> Result<Consumer> {

@@ -12,7 +12,7 @@ use sql_catalog::catalog::definition::Definition;
 use sql_runtime::cluster::brokers::pause;
 use sql_views::table_ends;
 use std::{sync::Arc, time::Duration};
-use table::{Moment, TopicIdentity};
+use table::{ForeignCommits, Moment, TopicIdentity};
 use tokio::time::Instant;
 
 /// Views over logs that change now and then meet by themselves within this time.
@@ -25,6 +25,8 @@ pub struct ViewRead<'a> {
     pub name: &'a str,
     pub definition: &'a Definition,
     pub indexes: IndexList,
+    /// The journals of the tables below it that statements write.
+    pub journals: Vec<Arc<ForeignCommits>>,
 }
 
 /// One for each view. An error counts only if the statement comes to read that view.
@@ -32,8 +34,17 @@ type Snapshots = Vec<Result<ViewSnapshot>>;
 
 impl MaterializedViews {
     /// Returns epochs that are at least as recent as those of [`Self::snapshot`], and as `earliest`.
+    /// They have all that other servers have committed to the views' tables.
     pub async fn snapshots(&self, views: &[ViewRead<'_>], earliest: &Coverage) -> Snapshots {
-        let latest = self.latest_epochs(views).await;
+        let mut latest = self.latest_epochs(views).await;
+        let mut earliest = earliest.clone();
+        for (view, snapshot) in views.iter().zip(&mut latest) {
+            if let Ok(snapshot) = snapshot {
+                add_foreign_commits(&view.journals, snapshot, &mut earliest).await;
+            }
+        }
+
+        let earliest = &earliest;
         if lagging(&latest, earliest).is_empty() {
             return latest;
         }
@@ -79,7 +90,8 @@ impl MaterializedViews {
     async fn latest_epochs(&self, views: &[ViewRead<'_>]) -> Snapshots {
         let mut snapshots = Vec::new();
         for view in views {
-            snapshots.push(Box::pin(self.snapshot(view.definition, &view.indexes)).await);
+            let take = self.snapshot_with_ends(view.definition, &view.indexes, &view.journals);
+            snapshots.push(Box::pin(take).await);
         }
         snapshots
     }
@@ -136,6 +148,31 @@ impl MaterializedViews {
         };
         let mut awaited = generation.awaited.lock();
         awaited.note(&current.coverage, wanted, Instant::now().into_std()) <= TIMEOUT
+    }
+}
+
+/// A journal does not say whose commits it has, so each of another server may be the reader's.
+async fn add_foreign_commits(
+    journals: &[Arc<ForeignCommits>],
+    snapshot: &mut ViewSnapshot,
+    earliest: &mut Coverage,
+) {
+    for commits in journals {
+        let journal = &commits.journal().id;
+        match commits.latest().await {
+            Ok(Some(latest)) if snapshot.coverage.cut(journal, 0).max <= latest.offset => {
+                let mut foreign = Coverage::default();
+                let ends = table_ends(&latest.moment, &[]);
+                foreign.set_moment(journal, latest.offset + 1, Some(ends));
+                if snapshot.coverage.is_behind(&foreign) {
+                    earliest.advance(&foreign);
+                }
+            }
+            Ok(_) => {}
+            Err(error) => snapshot.warnings.push(format!(
+                "the rows may lack your latest writes on other servers, because {error}"
+            )),
+        }
     }
 }
 

@@ -25,6 +25,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+use table::ForeignCommits;
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -335,15 +336,27 @@ impl MaterializedViews {
     /// Returns the latest epoch. It waits for a backfill, for an epoch that is partly written, and
     /// until these indexes are built.
     pub async fn snapshot(&self, view: &Definition, indexes: &IndexList) -> Result<ViewSnapshot> {
+        self.snapshot_with_ends(view, indexes, &[]).await
+    }
+
+    /// The same, and some journals learn their present ends without a request of their own.
+    pub(crate) async fn snapshot_with_ends(
+        &self,
+        view: &Definition,
+        indexes: &IndexList,
+        journals: &[Arc<ForeignCommits>],
+    ) -> Result<ViewSnapshot> {
         let began = Instant::now();
         loop {
             // A dropped view must get no new copy.
             self.current(view)?;
             let running = self.check_running(view);
+            // A view that has stopped gets no further commit, and its journal may be gone.
+            let journals = if running.is_ok() { journals } else { &[] };
 
             let copy = self.context.copy(view);
             copy.follow();
-            if let Some(snapshot) = copy.snapshot(view, indexes).await? {
+            if let Some(snapshot) = copy.snapshot(view, indexes, journals).await? {
                 return self.with_warnings(view, snapshot);
             }
             running?;

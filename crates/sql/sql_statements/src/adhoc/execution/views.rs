@@ -1,6 +1,7 @@
 //! The views in PostgreSQL's dialect, as one query sees and reads them.
 use super::{Execution, key_of, one_moment::MeetingTables, scan::RecordScan};
 use crate::adhoc::guest::GuestTable;
+use incremental::Coverage;
 use parking_lot::Mutex;
 use postgres_wire::{Index, ViewDetails, codes, system_table};
 use query::{Error, Result, Scan, SqlState, Table, Value, ViewInput, Zone, definition::Kind};
@@ -17,7 +18,7 @@ use std::{
     pin::pin,
     sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
 };
-use table::copy::IndexList;
+use table::{ForeignCommits, copy::IndexList};
 use web::{GrantRefusal, Operation, Owners, Right};
 
 /// What an execution has looked up for views.
@@ -289,6 +290,7 @@ impl Execution {
                 name: &view.name,
                 definition,
                 indexes,
+                journals: self.journals_below(view)?,
             });
         }
 
@@ -302,6 +304,43 @@ impl Execution {
         for (id, snapshot) in ids.into_iter().zip(taken) {
             snapshots.entry(id).or_insert(snapshot);
         }
+        Ok(())
+    }
+
+    /// Returns the journals of the tables that a view reads, also through other views. A database's
+    /// commits are not those of a user.
+    fn journals_below(&self, view: &Relation) -> Result<Vec<Arc<ForeignCommits>>> {
+        let inputs = self.engine.objects().with_inputs(vec![view]);
+        let tables = inputs.values().filter_map(|it| it.written_table());
+        let journals = BTreeSet::from_iter(tables.map(|(_, topics)| &topics.journal));
+
+        let tables = &self.runner.relations.tables;
+        journals
+            .into_iter()
+            .map(|it| tables.foreign_commits(it))
+            .collect()
+    }
+
+    /// Waits until a view has what other servers have committed to its tables, as a query does.
+    pub(crate) fn await_foreign_commits(
+        &self,
+        view: &Relation,
+        definition: &Definition,
+    ) -> Result<()> {
+        let journals = self.journals_below(view)?;
+        if journals.is_empty() || view.emits() {
+            return Ok(());
+        }
+
+        let reads = [ViewRead {
+            name: &view.name,
+            definition,
+            indexes: IndexList::new(),
+            journals,
+        }];
+        let earliest = Coverage::default();
+        let take = self.runner.relations.views.snapshots(&reads, &earliest);
+        self.control.wait_checking(take, &|| self.check())?;
         Ok(())
     }
 
