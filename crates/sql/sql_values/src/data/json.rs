@@ -282,19 +282,38 @@ fn key_order(left: &str, right: &str) -> Ordering {
 
 impl fmt::Display for Json {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&match self {
-            Self::Null => "null".to_owned(),
-            Self::Bool(truth) => truth.to_string(),
-            Self::String(text) => quote(text),
-            Self::Number(number) => number.to_plain_string(),
-            Self::Array(items) => list(["[", ", ", "]"], &mut items.iter().map(Self::to_string)),
-            Self::Object { entries, .. } => list(
-                ["{", ", ", "}"],
-                &mut entries
-                    .iter()
-                    .map(|(key, value)| format!("{}: {value}", quote(key))),
-            ),
-        })
+        let mut text = String::new();
+        write_document(self, &mut Writer::new(&mut text, &Dialect::STANDARD));
+        formatter.write_str(&text)
+    }
+}
+
+/// Appends the text form of `jsonb`, without a string for each member.
+fn write_document(json: &Json, out: &mut Writer<'_, String>) {
+    let separator = |index: usize| if index > 0 { ", " } else { "" };
+    match json {
+        Json::Null => out.raw("null"),
+        Json::Bool(truth) => out.raw(if *truth { "true" } else { "false" }),
+        Json::String(text) => out.string(text),
+        Json::Number(number) => out.raw(&number.to_plain_string()),
+        Json::Array(items) => {
+            out.raw("[");
+            for (index, item) in items.iter().enumerate() {
+                out.raw(separator(index));
+                write_document(item, out);
+            }
+            out.raw("]");
+        }
+        Json::Object { entries, .. } => {
+            out.raw("{");
+            for (index, (key, member)) in entries.iter().enumerate() {
+                out.raw(separator(index));
+                out.string(key);
+                out.raw(": ");
+                write_document(member, out);
+            }
+            out.raw("}");
+        }
     }
 }
 
