@@ -156,6 +156,21 @@ def test_a_number_that_does_not_fit_is_rejected_and_stops_nothing(dev: Dev, clic
     assert "decimal(38, 20)" in str(dev.query(f"SHOW REJECTED ROWS FROM {clicks}"))
 
 
+def test_a_refused_event_is_a_dead_letter_in_json(dev: Dev, clicks: str) -> None:
+    target, queue = Sqlite(), f"{clicks}_refused"
+    options = f"""'all', "errors.deadletterqueue.topic.name" = '{queue}'"""
+    into = f'{target.into[:-1]}, "errors.tolerance" = {options})'
+    query = f"SELECT id, jsonb_build_array(id, 'a') doc FROM {clicks} WHERE id > 2"
+    dev.query(f"CREATE SINK {clicks} FROM ({query}) INTO {into}")
+    send(dev, clicks, [3])
+    assert assert_ids(dev, clicks, lambda: target.read(clicks), [3])[0]["doc"] == '[3, "a"]'
+
+    target.query(f"CREATE UNIQUE INDEX once ON {clicks} (id)")
+    send(dev, clicks, [3])
+    dev.query(f"FLUSH {clicks}")
+    assert dev.query(f'SELECT id, doc FROM topics."{queue}"') == [(3, '[3, "a"]')]
+
+
 def test_a_replacement_adds_a_column_and_repeats_nothing(dev: Dev, clicks: str) -> None:
     lake = Iceberg()
     dev.query(f"CREATE SINK {clicks} FROM {clicks} INTO {lake.into}")

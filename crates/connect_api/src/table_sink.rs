@@ -12,7 +12,8 @@ mod joint;
 mod layout;
 
 pub use joint::{JointTable, JointTarget, Setback, TargetTransaction};
-pub use layout::{Alteration, TableLayout, TargetColumn};
+pub use layout::{Alteration, ColumnType, TableLayout, TargetColumn};
+pub use sql_values::{Type, Value, Zone};
 
 use crate::{Result, config_def::Settings, connector::Step};
 use tokio::sync::mpsc;
@@ -87,25 +88,34 @@ pub fn name_in_schemas(schema: Option<&str>, table: &str) -> String {
     }
 }
 
-/// Whether the text of a date or a timestamp is a date of MySQL whose month or day is zero.
-pub fn is_zero_date(text: &str) -> bool {
-    text == "-infinity" || text.contains("-00")
+/// Whether the value of a date or a timestamp is a date of MySQL whose month or day is zero.
+pub fn is_zero_date(value: &Value) -> bool {
+    match value {
+        Value::Date(i32::MIN) | Value::Timestamp(i64::MIN) => true,
+        Value::Text(text) => text.as_str().contains("-00"),
+        _ => false,
+    }
 }
 
 /// Returns the option of `CREATE SINK` with which a target takes a value that it has refused.
-pub fn option_for(type_name: &str, text: &str) -> Option<&'static str> {
-    match type_name {
-        "date" | "timestamp" | "timestamptz" if is_zero_date(text) => Some("zero_dates = 'null'"),
-        "numeric" => {
-            let (_, fraction) = text.split_once('.')?;
-            (fraction.len() > ROUNDED_PLACES.into()).then_some("decimals = 'round'")
+pub fn option_for(kind: Type, value: &Value) -> Option<&'static str> {
+    match (kind, value) {
+        (Type::Date | Type::Timestamp | Type::TimestampTz, _) if is_zero_date(value) => {
+            Some("zero_dates = 'null'")
+        }
+        (_, Value::Numeric(number)) if number.scale() > i32::from(ROUNDED_PLACES) => {
+            Some("decimals = 'round'")
         }
         _ => None,
     }
 }
 
-/// PostgreSQL's text for each column, in UTC. `None` is NULL.
-pub type TextRow = Vec<Option<String>>;
+/// A value for each column of a [`TableLayout`].
+///
+/// Any column can have a [`Value::Text`] with PostgreSQL's text, in UTC. That is how a target gets
+/// what SQL cannot read, such as the `numeric` NaN or an array with two dimensions. Documents and
+/// intervals often come in that form too, because targets take them as text.
+pub type TargetRow = Vec<Value>;
 
 /// What happens to some rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -154,18 +164,18 @@ pub trait TableTarget: Send {
         &'a mut self,
         table: &'a TableLayout,
         operation: RowOperation,
-        rows: Vec<TextRow>,
+        rows: Vec<TargetRow>,
     ) -> Step<'a, Result<()>>;
 
     /// Returns when the rows of this round are durable, and then the bookmark.
     fn commit<'a>(&'a mut self, table: &'a TableLayout, bookmark: &'a str) -> Step<'a, Result<()>>;
 
-    /// Sends all rows that the target has, in any order. A value can have any text that PostgreSQL
-    /// reads as its column's type.
+    /// Sends all rows that the target has, in any order. A value can also be any text that
+    /// PostgreSQL reads as its column's type.
     fn read_back<'a>(
         &'a mut self,
         table: &'a TableLayout,
-        rows: mpsc::Sender<Vec<TextRow>>,
+        rows: mpsc::Sender<Vec<TargetRow>>,
     ) -> Step<'a, Result<()>>;
 
     /// Returns what people should know about a table although it goes on.

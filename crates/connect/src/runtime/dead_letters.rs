@@ -22,6 +22,7 @@ use super::{
     failures::{Failure, context_headers},
     guard::Guard,
     metrics::TaskMetrics,
+    sql_events::dead_letter_value,
     topics::create_unless_exists,
 };
 use crate::{
@@ -200,7 +201,7 @@ impl DeadLetters {
             source: Arc::from(&*raw.at.topic),
             timestamp,
             key: raw.key.clone(),
-            value: raw.value.clone(),
+            value: dead_letter_value(raw),
             headers,
         }
     }

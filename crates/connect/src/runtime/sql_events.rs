@@ -4,14 +4,15 @@
 
 use super::sql_types::Types;
 use crate::{Error, Result, config_def::Settings, record::Record};
+use bytes::Bytes;
 use client::consumer::ConsumedRecord;
-use connect_api::table_sink::{EVENT_TARGET, KEY_FIELD, RECORDS, TargetColumn};
+use connect_api::table_sink::{ColumnType, EVENT_TARGET, KEY_FIELD, RECORDS, TargetColumn};
 use schema::data::{Data, Schema, Value};
 use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
-use table::events::{EventCodec, TYPES_HEADER};
+use table::events::{EventCodec, TYPES_HEADER, event_as_json};
 
 /// SQL learns from the committed offsets which events have arrived, as for `FLUSH`.
 pub(super) fn max_flush_interval(settings: &Settings) -> Duration {
@@ -20,6 +21,18 @@ pub(super) fn max_flush_interval(settings: &Settings) -> Duration {
     } else {
         Duration::MAX
     }
+}
+
+/// Returns the value for the dead letter of a record. That of an event is JSON.
+pub(super) fn dead_letter_value(raw: &ConsumedRecord) -> Option<Bytes> {
+    let value = raw.value.as_ref()?;
+    let json = types_of(raw).and_then(|types| event_as_json(types, value));
+    Some(json.map_or_else(|| value.clone(), Bytes::from))
+}
+
+fn types_of(raw: &ConsumedRecord) -> Option<&Bytes> {
+    let header = raw.headers.iter().rfind(|it| it.key == TYPES_HEADER)?;
+    header.value.as_ref()
 }
 
 pub(super) struct EventConverter {
@@ -64,9 +77,7 @@ impl EventConverter {
     }
 
     pub(super) fn decode(&self, raw: &ConsumedRecord) -> Result<Record> {
-        let header = raw.headers.iter().rfind(|it| it.key == TYPES_HEADER);
-        let (Some(types), Some(json)) = (header.and_then(|it| it.value.as_ref()), &raw.value)
-        else {
+        let (Some(types), Some(event)) = (types_of(raw), &raw.value) else {
             return Err(Error::new(
                 "the record is no event of this sink; nobody else may write its topic",
             ));
@@ -91,23 +102,23 @@ impl EventConverter {
             offset: Some(raw.offset),
             timestamp: (raw.timestamp >= 0).then_some(raw.timestamp),
             key: Data::schemaless(key),
-            value: self.value(types, json)?,
+            value: self.value(types, event)?,
             headers: Vec::new(),
         })
     }
 
-    fn value(&self, types: &[u8], json: &[u8]) -> Result<Data> {
+    fn value(&self, types: &[u8], event: &[u8]) -> Result<Data> {
         let unreadable =
             |error: table::Error| Error::new("the event cannot be read").because(error);
         let mut last = self.layout.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(layout) = &*last
-            && let Some(row) = layout.codec.decode(types, json).map_err(unreadable)?
+            && let Some(row) = layout.codec.decode(types, event).map_err(unreadable)?
         {
             return layout.convert(&row, self.types);
         }
 
-        let codec = EventCodec::of(types, json).map_err(unreadable)?;
-        let row = codec.decode(types, json).map_err(unreadable)?;
+        let codec = EventCodec::of(types, event).map_err(unreadable)?;
+        let row = codec.decode(types, event).map_err(unreadable)?;
         let row = row.expect("a codec reads the record that it was made from");
         last.insert(Layout::new(codec, self.types)?)
             .convert(&row, self.types)
@@ -119,11 +130,11 @@ impl Layout {
         let mut fields = Schema::structure();
         for column in codec.columns() {
             let target = TargetColumn {
-                type_name: column.kind.name(),
+                column_type: ColumnType::Sql(column.kind),
                 modifier: column.modifier,
                 ..TargetColumn::default()
             };
-            fields = fields.field(&column.name, types.schema(column.kind, &target));
+            fields = fields.field(&column.name, types.schema(&target));
         }
         Ok(Self {
             schema: Arc::new(fields.build()?),
@@ -135,13 +146,7 @@ impl Layout {
         let fields = self.schema.fields().into_iter().flatten();
         let mut values = Vec::with_capacity(row.len());
         for ((value, column), field) in row.iter().zip(self.codec.columns()).zip(fields) {
-            values.push(match types.convert(value, column.kind, &field.schema) {
-                Some(converted) => converted,
-                None => types.as_text(
-                    &column.name,
-                    &value.to_text(column.kind, &sql_values::Zone::utc()),
-                )?,
-            });
+            values.push(types.field_value(&column.name, value, column.kind, &field.schema)?);
         }
         Ok(Data::new(
             Arc::clone(&self.schema),

@@ -2,7 +2,7 @@
 
 use crate::{Error, Result, config_def::Settings};
 use connect_api::table_sink::{self, TargetColumn};
-use schema::data::{Logical, Schema, Value};
+use schema::data::{Kind, Logical, Schema, Value};
 use sql_values::{Type, Zone};
 
 /// What a column with a fixed scale gets for a `numeric` that declares none. It holds a quotient.
@@ -34,7 +34,12 @@ impl Types {
         }
     }
 
-    pub(super) fn schema(self, kind: Type, column: &TargetColumn) -> Schema {
+    pub(super) fn schema(self, column: &TargetColumn) -> Schema {
+        self.schema_of(column.kind(), column)
+    }
+
+    /// `kind` is the type of the column, or of its elements.
+    fn schema_of(self, kind: Type, column: &TargetColumn) -> Schema {
         let schema = match (kind, self) {
             (Type::Bool, _) => Schema::boolean(),
             (Type::Int2 | Type::Int4, _) => Schema::int32(),
@@ -69,19 +74,36 @@ impl Types {
             (Type::Interval, Self::Relational) => debezium_text("time.Interval"),
             (Type::Uuid, Self::Relational) => debezium_text("data.Uuid"),
             (Type::Json | Type::Jsonb, Self::Relational) => debezium_text("data.Json"),
-            (Type::Array(element), _) => Schema::array(self.schema(*element, column)),
+            (Type::Array(element), _) => Schema::array(self.schema_of(*element, column)),
             _ => Schema::string(),
         };
         schema.optional()
     }
 
-    /// Returns `None` for a value that its schema cannot hold.
-    pub(super) fn convert(
+    /// Converts the value of a column. Such values as NaN, infinity and nested arrays keep their
+    /// text where a field can have any type, and are an error elsewhere.
+    pub(super) fn field_value(
         self,
+        column: &str,
         value: &sql_values::Value,
         kind: Type,
         schema: &Schema,
-    ) -> Option<Value> {
+    ) -> Result<Value> {
+        if let Some(converted) = self.convert(value, kind, schema) {
+            return Ok(converted);
+        }
+
+        let text = value.to_text(kind, &Zone::utc());
+        if self != Self::Columnar {
+            return Ok(text.into());
+        }
+        Err(Error::new(format!(
+            "the value {text:.100} of {column} does not fit its column in the file; cast it in a view"
+        )))
+    }
+
+    /// Returns `None` for a value that its schema cannot hold.
+    fn convert(self, value: &sql_values::Value, kind: Type, schema: &Schema) -> Option<Value> {
         use sql_values::Value as Sql;
         Some(match (value, kind, self) {
             (Sql::Null, ..) => Value::Null,
@@ -99,7 +121,10 @@ impl Types {
                 }
                 _ => (**number).clone().into(),
             },
-            (Sql::Text(text), ..) => Value::String(text.clone()),
+            (Sql::Text(text), ..) if matches!(schema.kind(), Kind::String) => {
+                Value::String(text.clone())
+            }
+            (Sql::Text(_), ..) => return None,
             (Sql::Bytes(bytes), ..) => Value::Bytes(bytes.clone()),
             (Sql::Date(i32::MIN | i32::MAX) | Sql::Timestamp(i64::MIN | i64::MAX), ..) => {
                 return None;
@@ -113,7 +138,7 @@ impl Types {
                 .replace("+00", "Z")
                 .into(),
             (Sql::Array(items), Type::Array(element), _) => {
-                let schema::data::Kind::Array(of_items) = schema.kind() else {
+                let Kind::Array(of_items) = schema.kind() else {
                     return None;
                 };
                 Value::Array(
@@ -125,16 +150,6 @@ impl Types {
             }
             _ => value.to_text(kind, &Zone::utc()).into(),
         })
-    }
-
-    /// Such values as NaN, infinity and nested arrays keep their text where a field can have any type.
-    pub(super) fn as_text(self, column: &str, text: &str) -> Result<Value> {
-        if self != Self::Columnar {
-            return Ok(Value::string(text));
-        }
-        Err(Error::new(format!(
-            "the value {text:.100} of {column} does not fit its column in the file; cast it in a view"
-        )))
     }
 }
 

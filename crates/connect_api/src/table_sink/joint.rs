@@ -7,7 +7,7 @@
 //! A copy that replaces earlier rows is *staged*: readers get it with the next transaction, beside
 //! the changes of the other tables.
 
-use super::{RowOperation, TableLayout, TableTarget, TextRow};
+use super::{RowOperation, TableLayout, TableTarget, TargetRow};
 use crate::{Error, connector::Step};
 use std::collections::BTreeSet;
 
@@ -47,7 +47,7 @@ pub trait TargetTransaction: Send {
         &'a mut self,
         table: &'a TableLayout,
         operation: RowOperation,
-        rows: Vec<TextRow>,
+        rows: Vec<TargetRow>,
     ) -> Step<'a, Result<(), Setback>>;
 
     /// Stores all rows and the next bookmarks, or nothing.

@@ -2,9 +2,7 @@
 //! these types as JSON.
 
 use serde::{Deserialize, Serialize};
-
-/// PostgreSQL adds this to the length or the digits in a type modifier.
-const MODIFIER_OFFSET: i32 = 4;
+use sql_values::{Type, data::MODIFIER_OFFSET};
 
 /// One table of a sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,12 +28,62 @@ pub struct TargetColumn {
     pub id: u32,
     /// Its name.
     pub name: String,
-    /// The name of its type in `pg_type`. That of an array begins with `_`.
-    pub type_name: String,
+    /// Its type in the original.
+    #[serde(rename = "type_name")]
+    pub column_type: ColumnType,
     /// PostgreSQL's type modifier, or -1.
     pub modifier: i32,
-    /// Its value in the rows that are older than the column.
+    /// PostgreSQL's text of its value in the rows that are older than the column.
     pub missing_value: Option<String>,
+}
+
+/// A type of PostgreSQL. It is stored as its name in `pg_type`, which for an array begins with `_`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum ColumnType {
+    /// A type that SQL has.
+    Sql(Type),
+    /// The name of a type that only the source's database has, such as `inet`. Its values are text.
+    Foreign(String),
+}
+
+impl Default for ColumnType {
+    fn default() -> Self {
+        Self::Sql(Type::Text)
+    }
+}
+
+impl From<String> for ColumnType {
+    fn from(name: String) -> Self {
+        Type::from_name(&name).map_or(Self::Foreign(name), Self::Sql)
+    }
+}
+
+impl From<ColumnType> for String {
+    fn from(column_type: ColumnType) -> Self {
+        match column_type {
+            ColumnType::Sql(kind) => kind.name(),
+            ColumnType::Foreign(name) => name,
+        }
+    }
+}
+
+impl ColumnType {
+    /// Returns its name, or that of its elements if it is an array.
+    pub fn base_name(&self) -> &str {
+        match self {
+            Self::Sql(kind) => kind.base_name(),
+            Self::Foreign(name) => name.trim_start_matches('_'),
+        }
+    }
+
+    /// Whether it is an array.
+    pub fn is_array(&self) -> bool {
+        match self {
+            Self::Sql(kind) => kind.is_array(),
+            Self::Foreign(name) => name.starts_with('_'),
+        }
+    }
 }
 
 /// A change of a table for which no row is sent.
@@ -84,7 +132,7 @@ impl TableLayout {
                 }
                 steps.push(Alteration::Rename(old, new));
             }
-            if (&old.type_name, old.modifier) != (&new.type_name, new.modifier) {
+            if !old.has_type_of(new) {
                 steps.push(old.widens_to(new).then_some(Alteration::Widen(old, new))?);
             }
         }
@@ -95,9 +143,17 @@ impl TableLayout {
 }
 
 impl TargetColumn {
-    /// Returns the name of its type, or of the elements if that is an array.
-    pub fn element_type(&self) -> &str {
-        self.type_name.trim_start_matches('_')
+    /// Returns the type of its values.
+    pub fn kind(&self) -> Type {
+        match self.column_type {
+            ColumnType::Sql(kind) => kind,
+            ColumnType::Foreign(_) => Type::Text,
+        }
+    }
+
+    /// Whether both have the same type, with the same modifier.
+    pub fn has_type_of(&self, other: &Self) -> bool {
+        self.column_type == other.column_type && self.modifier == other.modifier
     }
 
     /// Returns the precision and the scale of a `numeric` that declares them.
@@ -106,23 +162,36 @@ impl TargetColumn {
         let precision = packed >> 16;
         let scale = packed & 0xffff;
         // Few targets have a scale that is negative, or above the precision.
-        (self.element_type() == "numeric" && packed >= 0 && scale <= precision)
+        (self.element_kind() == Type::Numeric && packed >= 0 && scale <= precision)
             .then_some((precision, scale))
     }
 
     /// Returns the maximum length of a `varchar` or a `char` that declares one.
     pub fn length(&self) -> Option<i32> {
         let length = self.modifier - MODIFIER_OFFSET;
-        (matches!(self.element_type(), "varchar" | "bpchar") && length > 0).then_some(length)
+        (matches!(self.element_kind(), Type::Varchar | Type::Bpchar) && length > 0)
+            .then_some(length)
+    }
+
+    fn element_kind(&self) -> Type {
+        self.kind().element().unwrap_or(self.kind())
     }
 
     fn widens_to(&self, new: &Self) -> bool {
-        match (self.type_name.as_str(), new.type_name.as_str()) {
-            ("int2", "int4") | ("int2" | "int4", "int8") | ("varchar", "text") => true,
-            ("varchar", "varchar") => {
+        let (&ColumnType::Sql(old_kind), &ColumnType::Sql(new_kind)) =
+            (&self.column_type, &new.column_type)
+        else {
+            return false;
+        };
+
+        match (old_kind, new_kind) {
+            (Type::Int2, Type::Int4)
+            | (Type::Int2 | Type::Int4, Type::Int8)
+            | (Type::Varchar, Type::Text) => true,
+            (Type::Varchar, Type::Varchar) => {
                 new.modifier < 0 || (0..new.modifier).contains(&self.modifier)
             }
-            ("numeric", "numeric") => self.digits().zip(new.digits()).is_some_and(
+            (Type::Numeric, Type::Numeric) => self.digits().zip(new.digits()).is_some_and(
                 |((old_precision, old_scale), (precision, scale))| {
                     scale >= old_scale && precision - scale >= old_precision - old_scale
                 },
@@ -140,7 +209,7 @@ mod tests {
         let columns = columns.iter().map(|&(id, name, type_name)| TargetColumn {
             id,
             name: name.to_owned(),
-            type_name: type_name.to_owned(),
+            column_type: type_name.to_owned().into(),
             modifier: -1,
             missing_value: None,
         });
@@ -148,6 +217,22 @@ mod tests {
             columns: columns.collect(),
             key: vec![0],
             ..TableLayout::default()
+        }
+    }
+
+    #[test]
+    fn a_stored_column_keeps_the_name_of_its_type() {
+        for (name, kind) in [
+            ("int4", Type::Int4),
+            ("_numeric", Type::Array(&Type::Numeric)),
+            ("_inet", Type::Text),
+        ] {
+            let stored = serde_json::json!({
+                "id": 1, "name": "a", "type_name": name, "modifier": -1, "missing_value": null
+            });
+            let column = TargetColumn::deserialize(&stored).unwrap();
+            assert_eq!(column.kind(), kind);
+            assert_eq!(serde_json::json!(column), stored);
         }
     }
 

@@ -14,7 +14,7 @@ use super::{
 use connect_api::{
     Error, Result,
     connector::Step,
-    table_sink::{CopyMode, CopyReason, RowOperation, TableLayout, TableTarget, TextRow},
+    table_sink::{CopyMode, CopyReason, RowOperation, TableLayout, TableTarget, TargetRow},
     tables::iceberg_table_name,
 };
 use copy::TableCopy;
@@ -115,7 +115,7 @@ impl TableTarget for Target {
         &'a mut self,
         table: &'a TableLayout,
         operation: RowOperation,
-        rows: Vec<TextRow>,
+        rows: Vec<TargetRow>,
     ) -> Step<'a, Result<()>> {
         self.in_round(table, move |copy, plan| copy.write(plan, operation, &rows))
     }
@@ -128,7 +128,7 @@ impl TableTarget for Target {
     fn read_back<'a>(
         &'a mut self,
         table: &'a TableLayout,
-        rows: mpsc::Sender<Vec<TextRow>>,
+        rows: mpsc::Sender<Vec<TargetRow>>,
     ) -> Step<'a, Result<()>> {
         self.in_round(table, move |copy, _| {
             copy.read_back(&|page| {

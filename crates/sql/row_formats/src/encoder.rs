@@ -2,6 +2,7 @@
 //!
 //! A value that does not fit its format is an error of its row. Only a quotient is rounded. Times are written in
 //! UTC, so that a key does not depend on the session that has created the sink.
+mod events;
 mod field_type;
 mod json;
 mod kafka;
@@ -13,14 +14,18 @@ use crate::{
     source::RecordFormat,
     target::{PinnedSchema, Topic},
 };
-use field_type::{DEFAULT_SCALE, FieldType, Misfit};
+use events::EventEncoder;
+use field_type::{DEFAULT_SCALE, Misfit};
 use json::{JsonEncoder, JsonStyle};
 use kafka::KafkaSerializer;
 use pinned::PinnedEncoder;
 use query::{Column, Error, SqlState, Type, Value, Zone, algebra::canonical_number};
 use registered::RegistryEncoder;
 use schema::{SchemaId, data::Rounding, registry::Format};
-use std::{borrow::Cow, sync::Arc};
+use std::{
+    borrow::Cow,
+    sync::{Arc, atomic::AtomicBool},
+};
 
 /// Writes the keys or the values of one topic.
 #[derive(Debug)]
@@ -32,10 +37,9 @@ pub struct RowEncoder {
 #[derive(Debug)]
 enum FormatEncoder {
     Json(JsonEncoder),
-    /// The same, for rows whose values fit these types.
-    CheckedJson(JsonEncoder, Vec<(Column, FieldType)>),
     /// The same, after the id of a JSON Schema.
     RegisteredJson(JsonEncoder, Box<RegistryEncoder>),
+    Events(Box<EventEncoder>),
     Text(Type),
     Kafka(KafkaSerializer),
     Registered(Box<RegistryEncoder>),
@@ -181,18 +185,21 @@ impl RowEncoder {
         }
     }
 
-    /// Like [`Self::table_rows`], but fails for a row that Parquet or Iceberg cannot hold.
-    pub fn columnar_rows(columns: &[Column]) -> Self {
-        let fields = columns
-            .iter()
-            .map(|it| (it.clone(), FieldType::of(it.kind, it.modifier)));
+    /// Returns an encoder for the events of a connector. If it `is_columnar`, it fails for a row
+    /// that Parquet or Iceberg cannot hold.
+    pub fn connector_rows(columns: &[Column], is_columnar: bool) -> Self {
         Self {
-            format: FormatEncoder::CheckedJson(
-                JsonEncoder::new(columns, JsonStyle::TableRow),
-                fields.collect(),
-            ),
+            format: FormatEncoder::Events(Box::new(EventEncoder::new(columns, is_columnar))),
             is_key: false,
         }
+    }
+
+    /// Lets it write what the previous release cannot read, as soon as this flag is set.
+    pub fn with_confirmation(mut self, is_upgrade_confirmed: Arc<AtomicBool>) -> Self {
+        if let FormatEncoder::Events(encoder) = &mut self.format {
+            encoder.is_upgrade_confirmed = is_upgrade_confirmed;
+        }
+        self
     }
 
     /// Fails if the columns do not fit a pinned schema. It blocks, and changes nothing.
@@ -211,7 +218,7 @@ impl RowEncoder {
             }
             FormatEncoder::Pinned(encoder) => encoder.register(),
             FormatEncoder::Json(_)
-            | FormatEncoder::CheckedJson(..)
+            | FormatEncoder::Events(_)
             | FormatEncoder::Text(_)
             | FormatEncoder::Kafka(_) => Ok(()),
         }
@@ -221,10 +228,12 @@ impl RowEncoder {
     /// without a scale. The query must have rounded them already, as it does a quotient.
     pub fn with_rounded<'a>(&self, row: &'a [Value], columns: &[usize]) -> Cow<'a, [Value]> {
         let mut rounded = Cow::Borrowed(row);
-        if !matches!(
-            self.format,
-            FormatEncoder::Registered(_) | FormatEncoder::CheckedJson(..)
-        ) {
+        let has_fixed_scale = match &self.format {
+            FormatEncoder::Registered(_) => true,
+            FormatEncoder::Events(encoder) => encoder.is_columnar(),
+            _ => false,
+        };
+        if !has_fixed_scale {
             return rounded;
         }
 
@@ -274,15 +283,7 @@ impl FormatEncoder {
     ) -> Result<Encoded, EncodeError> {
         match self {
             Self::Json(encoder) => encoder.encode(values, out),
-            Self::CheckedJson(encoder, fields) => {
-                let row = Vec::from_iter(values);
-                for ((column, field), value) in fields.iter().zip(&row) {
-                    field
-                        .convert(value, Format::Avro)
-                        .map_err(|misfit| misfit.in_column(column, value))?;
-                }
-                encoder.encode(row.into_iter(), out);
-            }
+            Self::Events(encoder) => encoder.encode(values, out)?,
             Self::RegisteredJson(encoder, registered) => {
                 SchemaId::Id(registered.schema_id()?).write(out);
                 encoder.encode(values, out);

@@ -5,7 +5,7 @@
 mod epochs;
 mod format;
 
-pub use format::{RowFormat, TextRow};
+pub use format::{RowFormat, value_of_text};
 
 use crate::{Error, Loss, Result, TopicIdentity, log::Log, source::Scratch};
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use client::{
 use epochs::Epochs;
 use format::Entry;
 use serde::{Deserialize, Serialize};
+use sql_values::Value;
 
 /// Half the time for which tombstones stay.
 const MAX_BOOKMARK_AGE_MS: i64 = 84 * 3_600_000;
@@ -256,7 +257,7 @@ impl Feed {
         &mut self,
         format: &RowFormat,
         cursor: &mut Bytes,
-    ) -> Result<Option<Vec<TextRow>>> {
+    ) -> Result<Option<Vec<Vec<Value>>>> {
         self.next_page(format, cursor, |entry| !entry.is_deletion)
     }
 
@@ -265,7 +266,7 @@ impl Feed {
         &mut self,
         format: &RowFormat,
         cursor: &mut Bytes,
-    ) -> Result<Option<Vec<TextRow>>> {
+    ) -> Result<Option<Vec<Vec<Value>>>> {
         if !self.changes.has_deletions {
             return Ok(None);
         }
@@ -297,13 +298,13 @@ impl Feed {
         format: &RowFormat,
         cursor: &mut Bytes,
         is_wanted: fn(&Entry<'_>) -> bool,
-    ) -> Result<Option<Vec<TextRow>>> {
+    ) -> Result<Option<Vec<Vec<Value>>>> {
         let page = self.changes.pending.next_page(cursor)?;
         let mut rows = Vec::new();
         for (_, stored) in &page {
             let entry = Entry::read(stored).ok_or(Loss::Unreadable)?;
             if is_wanted(&entry) {
-                rows.push(format.texts(&entry, stored)?);
+                rows.push(format.values(&entry, stored)?);
             }
         }
         Ok((!page.is_empty()).then_some(rows))

@@ -154,6 +154,11 @@ impl RowCodec {
         &self.versions
     }
 
+    /// Returns the types of the latest version's columns, and then that of a row's number.
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = Type> {
+        self.fields.iter().map(|(_, kind)| *kind)
+    }
+
     /// Returns the record of a row.
     pub fn encode(&self, row: &[Value]) -> Result<RowRecord> {
         let mut record = self.tombstone(&self.key_of(row))?;
@@ -256,16 +261,7 @@ impl RowCodec {
     }
 
     fn write_value(&self, value: &Value, kind: Type, json: &mut Vec<u8>) {
-        let text = value.to_text(kind, &self.utc);
-        let bare = match value {
-            Value::Null => "null",
-            Value::Bool(true) => "true",
-            Value::Bool(false) => "false",
-            Value::Int(_) | Value::Numeric(_) => &text,
-            Value::Float(number) if number.is_finite() => &text,
-            _ => return write_string(&text, json),
-        };
-        json.extend_from_slice(bare.as_bytes());
+        write_cell(value, kind, &self.utc, json);
     }
 
     /// Fails unless it can read the rows of this version.
@@ -362,7 +358,22 @@ pub(crate) fn row_number_key(number: i64) -> String {
     format!("{{\"{ROW_NUMBER}\":{number}}}")
 }
 
-fn label(name: &str) -> Vec<u8> {
+/// Appends the JSON of a value.
+pub(crate) fn write_cell(value: &Value, kind: Type, utc: &Zone, json: &mut Vec<u8>) {
+    let text = value.to_text(kind, utc);
+    let bare = match value {
+        Value::Null => "null",
+        Value::Bool(true) => "true",
+        Value::Bool(false) => "false",
+        Value::Int(_) | Value::Numeric(_) => &text,
+        Value::Float(number) if number.is_finite() => &text,
+        _ => return write_string(&text, json),
+    };
+    json.extend_from_slice(bare.as_bytes());
+}
+
+/// Returns the JSON before a value: its name and a colon.
+pub(crate) fn label(name: &str) -> Vec<u8> {
     let mut json = Vec::new();
     write_string(name, &mut json);
     json.push(b':');

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{Error, Result, runtime::task::Context};
 use bytes::Bytes;
-use connect_api::table_sink::{CopyMode, CopyReason, RowOperation, TableTarget, TextRow};
+use connect_api::table_sink::{CopyMode, CopyReason, RowOperation, TableTarget, TargetRow};
 use host::clock::now_ms;
 use std::time::Instant;
 use table::{
@@ -185,7 +185,7 @@ impl Backlog {
         input: &Input,
         operation: RowOperation,
         cursor: &mut Bytes,
-    ) -> Result<Option<Vec<TextRow>>> {
+    ) -> Result<Option<Vec<TargetRow>>> {
         let page = match operation {
             RowOperation::Delete => self.feed.next_deletions(&input.format, cursor),
             RowOperation::Upsert => self.feed.next_rows(&input.format, cursor),

@@ -8,7 +8,7 @@ use crate::{Result, runtime::task::Context};
 use bytes::{Buf, Bytes};
 use connect_api::{
     managed::{Mismatch, TableComparison},
-    table_sink::{TableLayout, TableTarget, TextRow},
+    table_sink::{TableLayout, TableTarget, TargetRow},
 };
 use sql_values::{Type, Value, Zone, canonical_number};
 use std::sync::Arc;
@@ -98,7 +98,7 @@ async fn read_target(
     comparison: &Comparison<'_>,
     mut has_begun: Option<oneshot::Sender<()>>,
 ) -> Result<Scratch> {
-    let (sender, mut pages) = mpsc::channel::<Vec<TextRow>>(1);
+    let (sender, mut pages) = mpsc::channel::<Vec<TargetRow>>(1);
     let take_pages = async {
         let mut found = Scratch::default();
         let mut count = 0_u64;
@@ -127,7 +127,6 @@ async fn read_target(
 
 struct Comparison<'a> {
     layout: &'a TableLayout,
-    types: Vec<Type>,
     utc: Zone,
     /// The hash and the preview of each row that the target has not shown yet, by its key.
     unseen: Scratch,
@@ -138,18 +137,13 @@ impl<'a> Comparison<'a> {
     fn new(layout: &'a TableLayout) -> Self {
         Self {
             layout,
-            types: layout
-                .columns
-                .iter()
-                .map(|it| Type::from_name(&it.type_name).unwrap_or(Type::Text))
-                .collect(),
             utc: Zone::utc(),
             unseen: Scratch::default(),
             result: TableComparison::new(&layout.name),
         }
     }
 
-    fn expect(&mut self, row: &TextRow) -> table::Result<()> {
+    fn expect(&mut self, row: &TargetRow) -> table::Result<()> {
         let (key, hash) = self.summary(row);
         self.result.rows += 1;
         let entry = [&hash[..], self.preview(row).as_bytes()].concat();
@@ -157,7 +151,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns the hash of a row of the target, the length of its key, that key, and its preview.
-    fn record(&self, row: &TextRow) -> Bytes {
+    fn record(&self, row: &TargetRow) -> Bytes {
         let (key, hash) = self.summary(row);
         let length = (key.len() as u64).to_be_bytes();
         [
@@ -208,33 +202,35 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns the first values of a row whose key is derived, and so means nothing to people.
-    fn preview(&self, row: &TextRow) -> String {
+    fn preview(&self, row: &TargetRow) -> String {
         let key = &self.layout.key;
         if key.iter().all(|at| self.layout.columns[*at].name != "_key") {
             return String::new();
         }
 
         let others = (0..row.len()).filter(|at| !key.contains(at)).take(3);
-        let values = others.map(|at| format!("{:.30}", row[at].as_deref().unwrap_or("NULL")));
+        let values = others.map(|at| match &row[at] {
+            Value::Null => "NULL".to_owned(),
+            value => format!(
+                "{:.30}",
+                value.to_text(self.layout.columns[at].kind(), &self.utc)
+            ),
+        });
         format!(" ({})", Vec::from_iter(values).join(", "))
     }
 
     /// Returns the key of a row as a condition in SQL, and the hash of its values.
-    fn summary(&self, row: &TextRow) -> (String, Bytes) {
+    fn summary(&self, row: &TargetRow) -> (String, Bytes) {
         let mut conditions = Vec::new();
         let mut hash = Xxh3::new();
-        for (position, (cell, kind)) in row.iter().zip(&self.types).enumerate() {
-            let text = cell.as_deref().map(|text| self.canonical(text, *kind));
+        for (position, (value, column)) in row.iter().zip(&self.layout.columns).enumerate() {
+            let text = (!value.is_null()).then(|| self.canonical(value, column.kind()));
             hash.update(&text.as_ref().map_or(usize::MAX, String::len).to_le_bytes());
 
             let text = text.unwrap_or_default();
             hash.update(text.as_bytes());
             if self.layout.key.contains(&position) {
-                conditions.push(format!(
-                    "{} = '{}'",
-                    self.layout.columns[position].name,
-                    text.replace('\'', "''")
-                ));
+                conditions.push(format!("{} = '{}'", column.name, text.replace('\'', "''")));
             }
         }
         (
@@ -244,15 +240,18 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns one text for all spellings of a value. What SQL cannot read must be spelled alike.
-    fn canonical(&self, text: &str, kind: Type) -> String {
-        if kind == Type::Bpchar {
-            return text.trim_end_matches(' ').to_owned();
-        }
-        let value = match Value::parse(text, kind, &self.utc) {
-            Ok(Value::Array(items)) => Value::array(items.iter().map(canonical_number).collect()),
-            Ok(value) => canonical_number(&value),
-            Err(_) => return text.to_owned(),
+    fn canonical(&self, value: &Value, kind: Type) -> String {
+        let parsed = match value {
+            Value::Text(text) if kind == Type::Bpchar => {
+                return text.as_str().trim_end_matches(' ').to_owned();
+            }
+            Value::Text(text) => Value::parse(text, kind, &self.utc).ok(),
+            _ => None,
         };
-        value.to_text(kind, &self.utc)
+        let canonical = match parsed.as_ref().unwrap_or(value) {
+            Value::Array(items) => Value::array(items.iter().map(canonical_number).collect()),
+            scalar => canonical_number(scalar),
+        };
+        canonical.to_text(kind, &self.utc)
     }
 }

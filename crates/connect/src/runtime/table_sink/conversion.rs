@@ -4,9 +4,14 @@
 
 use crate::config_def::Settings;
 use connect_api::table_sink::{
-    DECIMALS, ROUNDED_PLACES, TableLayout, TextRow, ZERO_DATES, is_zero_date,
+    ColumnType, DECIMALS, ROUNDED_PLACES, TableLayout, TargetRow, ZERO_DATES, is_zero_date,
 };
-use sql_values::data::numeric::{self, Rounding};
+use schema::data::Decimal;
+use sql_values::{
+    Type, Value, Zone,
+    data::numeric::{self, Rounding},
+};
+use table::feed::value_of_text;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Conversion {
@@ -44,19 +49,21 @@ impl ValueOptions {
     pub(super) fn apply(self, layout: &mut TableLayout) -> Conversions {
         let mut conversions = Vec::new();
         for (position, column) in layout.columns.iter_mut().enumerate() {
-            let wanted = match column.type_name.as_str() {
+            let wanted = match column.kind() {
                 _ if layout.key.contains(&position) => None,
-                "numeric" => self.decimals,
-                "date" | "timestamp" | "timestamptz" => self.dates,
+                Type::Numeric => self.decimals,
+                Type::Date | Type::Timestamp | Type::TimestampTz => self.dates,
                 _ => None,
             };
             let Some(conversion) = wanted else { continue };
 
             if conversion == Conversion::Number {
-                "float8".clone_into(&mut column.type_name);
+                // Its missing value stays, because the same text is a `float8` too.
+                column.column_type = ColumnType::Sql(Type::Float8);
                 column.modifier = -1;
+            } else if let Some(text) = column.missing_value.take() {
+                column.missing_value = conversion.convert_text(text, column.kind());
             }
-            conversion.convert(&mut column.missing_value);
             conversions.push((position, conversion));
         }
         Conversions(conversions)
@@ -65,15 +72,17 @@ impl ValueOptions {
 
 impl Conversions {
     /// Returns a warning if a number has lost digits by becoming a `float8`.
-    pub(super) fn convert(&self, layout: &TableLayout, rows: &mut [TextRow]) -> Option<String> {
+    pub(super) fn convert(&self, layout: &TableLayout, rows: &mut [TargetRow]) -> Option<String> {
         let mut warning = None;
         for row in rows {
             for (position, conversion) in &self.0 {
                 let cell = &mut row[*position];
                 if *conversion == Conversion::Number
                     && warning.is_none()
-                    && let Some(text) = cell.as_deref().filter(|it| !fits_double(it))
+                    && let Value::Numeric(number) = &*cell
+                    && !fits_double(number)
                 {
+                    let text = number.to_plain_string();
                     warning = Some(format!(
                         "decimals = 'number' has rounded values of {}, such as {text:.100}",
                         layout.columns[*position].name
@@ -87,35 +96,43 @@ impl Conversions {
 }
 
 impl Conversion {
-    fn convert(self, cell: &mut Option<String>) {
-        match self {
-            // The target reads the same text as a `float8`.
-            Self::Number => {}
-            Self::Round => {
-                if let Some(text) = cell.as_deref().and_then(rounded) {
-                    *cell = Some(text);
-                }
+    fn convert(self, cell: &mut Value) {
+        *cell = match (self, &*cell) {
+            (Self::Number, Value::Numeric(_) | Value::Text(_)) => {
+                value_of_text(cell.to_text(Type::Numeric, &Zone::utc()), Type::Float8)
             }
-            Self::ZeroDateToNull => drop(cell.take_if(|it| is_zero_date(it))),
+            (Self::Round, Value::Numeric(number))
+                if let Some(shorter) = rounded(number, ROUNDED_PLACES.into()) =>
+            {
+                Value::numeric(shorter)
+            }
+            (Self::ZeroDateToNull, value) if is_zero_date(value) => Value::Null,
+            _ => return,
+        };
+    }
+
+    /// A text whose value stays keeps its spelling, because targets compare their stored layouts.
+    fn convert_text(self, text: String, kind: Type) -> Option<String> {
+        let original = value_of_text(text.clone(), kind);
+        let mut value = original.clone();
+        self.convert(&mut value);
+
+        if value.is_identical(&original) {
+            return Some(text);
         }
+        (!value.is_null()).then(|| value.to_text(kind, &Zone::utc()))
     }
 }
 
 /// Returns `None` if it stays as it is.
-fn rounded(text: &str) -> Option<String> {
-    let places = i32::from(ROUNDED_PLACES);
-    let number = numeric::parse(text).ok().filter(|it| it.scale() > places)?;
-    Some(
-        numeric::round(&number, places, Rounding::HalfUp)
-            .ok()?
-            .to_plain_string(),
-    )
+fn rounded(number: &Decimal, places: i32) -> Option<Decimal> {
+    if number.scale() <= places {
+        return None;
+    }
+    numeric::round(number, places, Rounding::HalfUp).ok()
 }
 
 /// Whether the nearest double prints as the same number.
-fn fits_double(text: &str) -> bool {
-    let (Ok(exact), Ok(double)) = (numeric::parse(text), text.parse::<f64>()) else {
-        return true;
-    };
-    numeric::parse(&double.to_string()).is_ok_and(|it| it.compare(&exact).is_eq())
+fn fits_double(exact: &Decimal) -> bool {
+    numeric::parse(&exact.to_f64().to_string()).is_ok_and(|it| it.compare(exact).is_eq())
 }

@@ -12,7 +12,7 @@ use crate::{
 use client::{Admin, Cluster, admin::DescribeClusterOptions};
 use connect_api::{
     managed,
-    table_sink::{MANIFEST, TableLayout, TargetColumn, TextRow, name_in_schemas, owner},
+    table_sink::{MANIFEST, TableLayout, TargetColumn, TargetRow, name_in_schemas, owner},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -57,7 +57,7 @@ pub(super) struct Input {
 
 impl Input {
     /// Gives rows the values that the target gets.
-    pub(super) fn convert(&self, session: &Session, rows: &mut [TextRow]) {
+    pub(super) fn convert(&self, session: &Session, rows: &mut [TargetRow]) {
         if let Some(warning) = self.conversions.convert(&self.layout, rows) {
             session.update(&self.name, |progress| {
                 progress.rounding.get_or_insert(warning);
@@ -265,7 +265,7 @@ impl Inputs {
         let columns = format.columns().into_iter().map(|column| TargetColumn {
             id: column.id,
             name: column.name,
-            type_name: column.type_name,
+            column_type: column.type_name.into(),
             modifier: column.modifier,
             missing_value: column.missing_value,
         });

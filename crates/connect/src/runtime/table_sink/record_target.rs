@@ -23,7 +23,7 @@ use connect_api::{
     managed,
     plugin::Task,
     secrets::Secrets,
-    table_sink::{CopyMode, CopyReason, RowOperation, TableLayout, TableTarget, TextRow},
+    table_sink::{CopyMode, CopyReason, RowOperation, TableLayout, TableTarget, TargetRow},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -250,7 +250,7 @@ impl RecordTarget {
         &mut self,
         table: &TableLayout,
         operation: RowOperation,
-        rows: &[TextRow],
+        rows: &[TargetRow],
     ) -> Result<Channel> {
         let mut channel = self.take_channel(table).await?;
         for batch in rows.chunks(channel.task.max_batch_records().max(1)) {
@@ -330,7 +330,7 @@ impl TableTarget for RecordTarget {
         &'a mut self,
         table: &'a TableLayout,
         operation: RowOperation,
-        rows: Vec<TextRow>,
+        rows: Vec<TargetRow>,
     ) -> Step<'a, Result<()>> {
         Box::pin(async move {
             let outcome = self.send(table, operation, &rows).await;
@@ -354,7 +354,7 @@ impl TableTarget for RecordTarget {
     fn read_back<'a>(
         &'a mut self,
         _: &'a TableLayout,
-        _: mpsc::Sender<Vec<TextRow>>,
+        _: mpsc::Sender<Vec<TargetRow>>,
     ) -> Step<'a, Result<()>> {
         Box::pin(async { Err(unreadable()) })
     }
@@ -376,7 +376,7 @@ impl TableTarget for RecordTarget {
 }
 
 impl Channel {
-    fn records(&mut self, operation: RowOperation, rows: &[TextRow]) -> Result<Vec<SinkRecord>> {
+    fn records(&mut self, operation: RowOperation, rows: &[TargetRow]) -> Result<Vec<SinkRecord>> {
         let now_ms = host::clock::now_ms();
         let mut records = Vec::with_capacity(rows.len());
         for row in rows {

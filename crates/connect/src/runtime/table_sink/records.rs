@@ -1,7 +1,7 @@
 //! Pure: turns the changes of a table into records, for the sinks that keep no tables.
 
 use crate::{Error, Result, config_def::Settings, record::Record, runtime::sql_types::Types};
-use connect_api::table_sink::{self, RowOperation, TableLayout, TextRow};
+use connect_api::table_sink::{self, RowOperation, TableLayout, TargetRow};
 use schema::data::{Data, Schema, Value};
 use sql_values::{Type, Zone};
 use std::sync::Arc;
@@ -74,10 +74,9 @@ impl RecordFormat {
                     column.name
                 )));
             }
-            let column_type = Type::from_name(&column.type_name).unwrap_or(Type::Text);
-            let schema = Arc::new(types.schema(column_type, column));
+            let schema = Arc::new(types.schema(column));
             fields = fields.field(&column.name, Arc::clone(&schema));
-            columns.push((column_type, schema));
+            columns.push((column.kind(), schema));
         }
 
         Ok(Self {
@@ -97,7 +96,7 @@ impl RecordFormat {
     pub(super) fn record(
         &mut self,
         operation: RowOperation,
-        row: &TextRow,
+        row: &TargetRow,
         sequence: i64,
     ) -> Result<Record> {
         let mut record = Record::new(Arc::clone(&self.topic), Data::null());
@@ -116,11 +115,8 @@ impl RecordFormat {
         if self.has_table_field {
             values.insert(0, Value::string(self.layout.name.as_str()));
         }
-        for (position, cell) in row.iter().enumerate() {
-            values.push(
-                cell.as_deref()
-                    .map_or(Ok(Value::Null), |text| self.value(position, text))?,
-            );
+        for (position, value) in row.iter().enumerate() {
+            values.push(self.value(position, value)?);
         }
         record.value = Data::new(Arc::clone(&self.value_schema), Value::Struct(values.into()));
         Ok(record)
@@ -128,16 +124,16 @@ impl RecordFormat {
 
     /// One integer stays a number. Any other key is a text, which for several columns is a JSON
     /// array.
-    fn key(&self, row: &TextRow) -> Data {
-        let text = |position: &usize| row[*position].as_deref().unwrap_or_default();
+    fn key(&self, row: &TargetRow) -> Data {
+        let text = |position: &usize| row[*position].to_text(self.columns[*position].0, &self.utc);
         let key = match &self.layout.key[..] {
             [only]
-                if matches!(self.columns[*only].0, Type::Int2 | Type::Int4 | Type::Int8)
-                    && let Ok(number) = text(only).parse() =>
+                if self.columns[*only].0.is_integer()
+                    && let sql_values::Value::Int(number) = row[*only] =>
             {
                 Value::Int64(number)
             }
-            [only] => Value::string(text(only)),
+            [only] => text(only).into(),
             several => serde_json::Value::from_iter(several.iter().map(text))
                 .to_string()
                 .into(),
@@ -148,30 +144,19 @@ impl RecordFormat {
         })
     }
 
-    fn value(&mut self, position: usize, text: &str) -> Result<Value> {
+    fn value(&mut self, position: usize, value: &sql_values::Value) -> Result<Value> {
         let (kind, schema) = &self.columns[position];
         let name = &self.layout.columns[position].name;
-        let parsed = sql_values::Value::parse(text, *kind, &self.utc).ok();
-
-        if self.types == Types::Bson
-            && parsed
-                .as_ref()
-                .is_some_and(|it| has_micros(it) || it.items().iter().any(has_micros))
+        if self.types == Types::Bson && (has_micros(value) || value.items().iter().any(has_micros))
         {
             self.cut_column.get_or_insert_with(|| name.clone());
         }
 
-        match parsed.and_then(|value| self.types.convert(&value, *kind, schema)) {
-            Some(value) => Ok(value),
-            None => self.types.as_text(name, text).map_err(|error| {
-                match table_sink::option_for(&kind.name(), text) {
-                    Some(option) => {
-                        Error::new(format!("{error}, or create the sink again with {option}"))
-                    }
-                    None => error,
-                }
-            }),
-        }
+        let converted = self.types.field_value(name, value, *kind, schema);
+        converted.map_err(|error| match table_sink::option_for(*kind, value) {
+            Some(option) => Error::new(format!("{error}, or create the sink again with {option}")),
+            None => error,
+        })
     }
 }
 

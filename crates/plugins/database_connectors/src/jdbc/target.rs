@@ -34,7 +34,7 @@ use connect_api::{
     connector::{Finding, Step},
     table_sink::{
         CopyMode, CopyReason, JointTable, JointTarget, RowOperation, Setback, TableLayout,
-        TableTarget, TargetTransaction, TextRow, WARNINGS,
+        TableTarget, TargetRow, TargetTransaction, WARNINGS,
     },
 };
 use definitions::{Definitions, name_warning, plain};
@@ -198,7 +198,7 @@ impl Target {
     async fn read_table(
         &mut self,
         layout: &TableLayout,
-        pages: mpsc::Sender<Vec<TextRow>>,
+        pages: mpsc::Sender<Vec<TargetRow>>,
     ) -> Result<()> {
         self.end_round();
         let _turn = self.pool.turn().await;
@@ -272,7 +272,7 @@ impl TableTarget for Target {
         &'a mut self,
         table: &'a TableLayout,
         operation: RowOperation,
-        rows: Vec<TextRow>,
+        rows: Vec<TargetRow>,
     ) -> Step<'a, connect_api::Result<()>> {
         Box::pin(self.in_round(table, move |it| it.write(table, operation, rows)))
     }
@@ -292,7 +292,7 @@ impl TableTarget for Target {
     fn read_back<'a>(
         &'a mut self,
         table: &'a TableLayout,
-        rows: mpsc::Sender<Vec<TextRow>>,
+        rows: mpsc::Sender<Vec<TargetRow>>,
     ) -> Step<'a, connect_api::Result<()>> {
         Box::pin(async move {
             match Box::pin(self.read_table(table, rows)).await {
@@ -536,7 +536,7 @@ impl Connection {
         mut self,
         layout: &TableLayout,
         operation: RowOperation,
-        rows: Vec<TextRow>,
+        rows: Vec<TargetRow>,
     ) -> Result<Self> {
         let change = match operation {
             RowOperation::Delete => Change::Delete,
@@ -581,7 +581,7 @@ impl Connection {
     async fn read_back(
         mut self,
         layout: &TableLayout,
-        pages: mpsc::Sender<Vec<TextRow>>,
+        pages: mpsc::Sender<Vec<TargetRow>>,
     ) -> Result<Self> {
         let name = self.sql.name(&layout.name);
         let needs_utc = self.sql.quoting.dialect == Dialect::Mysql
@@ -607,7 +607,7 @@ impl Connection {
             let cells = row.iter().zip(&layout.columns);
             page.push(
                 cells
-                    .map(|(cell, column)| columns::text(cell, column))
+                    .map(|(cell, column)| columns::text(cell, column).into())
                     .collect(),
             );
             // The other tables wait for the first page.

@@ -38,7 +38,7 @@ impl Fields {
             let kind = named
                 .get(&column.name)
                 .cloned()
-                .unwrap_or_else(|| type_of(sql_type(column), column, is_key));
+                .unwrap_or_else(|| type_of(column.kind(), column, is_key));
 
             let is_same = |old: &TargetColumn| {
                 if stored.layout.origin == layout.origin {
@@ -82,10 +82,6 @@ impl Fields {
     pub(super) fn ids(&self) -> Vec<i32> {
         self.schema.children().iter().map(|it| it.id).collect()
     }
-}
-
-pub(super) fn sql_type(column: &TargetColumn) -> SqlType {
-    SqlType::from_name(&column.type_name).unwrap_or(SqlType::Text)
 }
 
 fn type_of(kind: SqlType, column: &TargetColumn, is_key: bool) -> Type {
@@ -142,16 +138,10 @@ fn new_field(mut kind: Type, last_id: &mut i32) -> Column {
 }
 
 /// Returns `None` if the field cannot hold the value exactly.
-pub(super) fn value(text: &str, kind: SqlType, field: &Type, utc: &Zone) -> Option<Value> {
-    if *field == Type::String {
-        return Some(Value::string(text));
-    }
-    from_sql(&SqlValue::parse(text, kind, utc).ok()?, kind, field, utc)
-}
-
-fn from_sql(value: &SqlValue, kind: SqlType, field: &Type, utc: &Zone) -> Option<Value> {
+pub(super) fn from_sql(value: &SqlValue, kind: SqlType, field: &Type, utc: &Zone) -> Option<Value> {
     field.promote(match (value, field) {
-        (SqlValue::Null, _) => Value::Null,
+        (SqlValue::Null, _) => return Some(Value::Null),
+        (SqlValue::Text(text), Type::String) => Value::String(text.clone()),
         (_, Type::String | Type::Uuid) => value.to_text(kind, utc).into(),
         (SqlValue::Array(items), Type::List(element)) => {
             let items = items
@@ -181,16 +171,8 @@ fn from_sql(value: &SqlValue, kind: SqlType, field: &Type, utc: &Zone) -> Option
     })
 }
 
-/// Returns PostgreSQL's text for a value from a file.
-pub(super) fn text(value: &Value, kind: SqlType, field: &Type, utc: &Zone) -> Option<String> {
-    match value {
-        Value::Null => None,
-        Value::String(text) => Some(text.to_string()),
-        _ => Some(to_sql(value, kind, field, utc).to_text(kind, utc)),
-    }
-}
-
-fn to_sql(value: &Value, kind: SqlType, field: &Type, utc: &Zone) -> SqlValue {
+/// Returns the value of a column for one from a file.
+pub(super) fn to_sql(value: &Value, kind: SqlType, field: &Type, utc: &Zone) -> SqlValue {
     match (value, field) {
         (Value::Array(items), Type::List(element)) => {
             let of_items = kind.element().unwrap_or(SqlType::Text);

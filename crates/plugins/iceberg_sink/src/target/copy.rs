@@ -12,7 +12,7 @@ use crate::{
     plan::Plan,
     scan,
     snapshot::{self, Draft},
-    spec::{manifest::Content, metadata::Update},
+    spec::{column::Column, manifest::Content, metadata::Update},
     table::{ATTEMPTS, Table},
     upkeep::Upkeep,
     upserts::{Ids, Upserts},
@@ -20,7 +20,7 @@ use crate::{
 };
 use connect_api::{
     Error, Result,
-    table_sink::{RowOperation, TableLayout, TextRow, option_for},
+    table_sink::{RowOperation, TableLayout, TargetRow, option_for},
 };
 use schema::data::Value;
 use sql_values::Zone;
@@ -32,7 +32,6 @@ pub(super) struct TableCopy {
     pub upkeep: Upkeep,
     table: Table,
     layout: TableLayout,
-    types: Vec<sql_values::Type>,
     fields: Fields,
     /// What the table's property says.
     stored: State,
@@ -84,7 +83,6 @@ impl TableCopy {
             upkeep: Upkeep::default(),
             table,
             layout: layout.clone(),
-            types: layout.columns.iter().map(columns::sql_type).collect(),
             upserts: Upserts::new(Ids::new(&fields.schema, &fields.key_ids)?, index),
             fields,
             stored,
@@ -129,7 +127,7 @@ impl TableCopy {
         &mut self,
         plan: &Plan,
         operation: RowOperation,
-        rows: &[TextRow],
+        rows: &[TargetRow],
     ) -> Result<()> {
         let utc = Zone::utc();
         for row in rows {
@@ -167,7 +165,7 @@ impl TableCopy {
         Ok(())
     }
 
-    pub(super) fn read_back(&mut self, send: &dyn Fn(Vec<TextRow>) -> Result<()>) -> Result<()> {
+    pub(super) fn read_back(&mut self, send: &dyn Fn(Vec<TargetRow>) -> Result<()>) -> Result<()> {
         let live = self.table.live_files()?;
         if live
             .iter()
@@ -182,10 +180,12 @@ impl TableCopy {
         let fields = self.fields.schema.children();
         let mut page = Vec::new();
         let mut visit = |_: i64, values: Vec<Value>| {
-            let cells = values.iter().zip(&self.types).zip(fields);
+            let cells = values.iter().zip(&self.layout.columns).zip(fields);
             page.push(
                 cells
-                    .map(|((value, kind), field)| columns::text(value, *kind, &field.kind, &utc))
+                    .map(|((value, column), field)| {
+                        columns::to_sql(value, column.kind(), &field.kind, &utc)
+                    })
                     .collect(),
             );
             if page.len() >= PAGE_ROWS {
@@ -203,32 +203,12 @@ impl TableCopy {
         send(page)
     }
 
-    fn values(&self, row: &TextRow, utc: &Zone) -> Result<Vec<Value>> {
+    fn values(&self, row: &TargetRow, utc: &Zone) -> Result<Vec<Value>> {
+        let fields = self.fields.schema.children();
         let mut values = Vec::with_capacity(row.len());
-        for ((cell, kind), field) in row
-            .iter()
-            .zip(&self.types)
-            .zip(self.fields.schema.children())
-        {
-            let Some(text) = cell else {
-                values.push(Value::Null);
-                continue;
-            };
-            values.push(
-                columns::value(text, *kind, &field.kind, utc).ok_or_else(|| {
-                    let as_string =
-                        format!("\"iceberg.tables.column-types\" = '{}=string'", field.name);
-                    let option = option_for(&kind.name(), text)
-                        .filter(|_| !field.is_required)
-                        .unwrap_or(&as_string);
-                    Error::new(format!(
-                        "the value {text:.100} of {} does not fit the type {}; correct the row, \
-                         or create the sink again with {option}",
-                        field.name,
-                        field.kind.name()
-                    ))
-                })?,
-            );
+        for ((value, column), field) in row.iter().zip(&self.layout.columns).zip(fields) {
+            let converted = columns::from_sql(value, column.kind(), &field.kind, utc);
+            values.push(converted.ok_or_else(|| misfit(value, column.kind(), field))?);
         }
         Ok(values)
     }
@@ -316,6 +296,21 @@ impl TableCopy {
     fn has_state(&self) -> bool {
         State::read(self.table.metadata()).as_ref() == Some(&self.stored)
     }
+}
+
+fn misfit(value: &sql_values::Value, kind: sql_values::Type, field: &Column) -> Error {
+    let text = value.to_text(kind, &Zone::utc());
+    let as_string = format!("\"iceberg.tables.column-types\" = '{}=string'", field.name);
+    let option = option_for(kind, value)
+        .filter(|_| !field.is_required)
+        .unwrap_or(&as_string);
+
+    Error::new(format!(
+        "the value {text:.100} of {} does not fit the type {}; correct the row, \
+         or create the sink again with {option}",
+        field.name,
+        field.kind.name()
+    ))
 }
 
 fn load_or_create(plan: &Plan, name: &str, layout: &TableLayout) -> Result<Table> {

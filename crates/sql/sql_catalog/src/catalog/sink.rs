@@ -123,7 +123,7 @@ pub enum ValueEncoding {
     Original,
     /// The format of stored tables, which keeps all types.
     TableRows,
-    /// The same with the types in a header, and without a key. See [`table::events`].
+    /// Values with their types, and without a key. See [`table::events`].
     #[serde(rename_all = "camelCase")]
     ConnectorRows {
         /// Whether a row is rejected unless it fits the columns of Parquet.

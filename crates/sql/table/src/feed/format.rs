@@ -6,14 +6,11 @@ use crate::{
 use base::hex::to_hex;
 use bytes::{Buf, BufMut, Bytes};
 use client::consumer::ConsumedRecord;
-use sql_values::{Type, Zone, decode_row};
+use sql_values::{Type, Value, Zone, decode_row};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// A longer key of a view is replaced by its hash, because targets limit the length of keys.
 const MAX_PLAIN_KEY_BYTES: usize = 64;
-
-/// PostgreSQL's text for each of [`RowFormat::columns`]. `None` is NULL.
-pub type TextRow = Vec<Option<String>>;
 
 /// How the records of a log have their rows.
 #[derive(Debug)]
@@ -80,32 +77,46 @@ impl RowFormat {
         })
     }
 
-    /// `stored` has the bytes from which the entry was read.
-    pub(super) fn texts(&self, entry: &Entry<'_>, stored: &Bytes) -> Result<TextRow> {
-        let (mut row, key) = match self {
+    /// Returns a value for each of its [`columns`](Self::columns). `stored` has the bytes from which
+    /// the entry was read.
+    pub(super) fn values(&self, entry: &Entry<'_>, stored: &Bytes) -> Result<Vec<Value>> {
+        match self {
             Self::Table(codec) => {
                 let record = RowRecord {
                     version: entry.version,
                     key: stored.slice_ref(entry.key),
                     value: (!entry.row.is_empty()).then(|| stored.slice_ref(entry.row)),
                 };
-                (codec.texts(&record)?, codec.key_texts(entry.key)?)
+                self.table_values(codec, &record)
             }
-            Self::View { layout, columns } => (
-                view_texts(entry, *layout, columns)?,
-                vec![Some(view_key(entry.key))],
-            ),
-        };
-
-        // A row can have 1.50 where its deletion has 1.5, so both get the texts of the key.
-        row.resize(self.visible_columns().count(), None);
-        for (position, text) in self.key().into_iter().zip(key) {
-            match row.get_mut(position) {
-                Some(cell) => *cell = text,
-                None => row.push(text),
+            Self::View { layout, .. } => {
+                let mut row = view_values(entry, *layout)?;
+                row.resize(self.visible_columns().count(), Value::Null);
+                row.push(view_key(entry.key).into());
+                Ok(row)
             }
         }
-        Ok(row)
+    }
+
+    /// Reads each text as the present type of its column, which casts those of earlier versions.
+    fn table_values(&self, codec: &RowCodec, record: &RowRecord) -> Result<Vec<Value>> {
+        let mut texts = codec.texts(record)?;
+        texts.resize(self.visible_columns().count(), None);
+
+        // A row can have 1.50 where its deletion has 1.5, so both get the values of the key.
+        for (position, text) in self.key().into_iter().zip(codec.key_texts(&record.key)?) {
+            match texts.get_mut(position) {
+                Some(cell) => *cell = text,
+                None => texts.push(text),
+            }
+        }
+
+        let kinds = codec.kinds().take(self.visible_columns().count());
+        let cells = texts.into_iter().zip(kinds.chain([Type::Text]));
+        let read = |(text, kind): (Option<String>, Type)| {
+            text.map_or(Value::Null, |it| value_of_text(it, kind))
+        };
+        Ok(cells.map(read).collect())
     }
 
     fn visible_columns(&self) -> impl Iterator<Item = &TableColumn> {
@@ -124,20 +135,24 @@ impl RowFormat {
     }
 }
 
-fn view_texts(entry: &Entry<'_>, layout: u64, columns: &[TableColumn]) -> Result<TextRow, Loss> {
-    let logged = LoggedRow::read(entry.row).filter(|it| it.layout == layout);
-    let values = match logged.and_then(|it| decode_row(it.columns)) {
-        Some(values) => values,
-        None if entry.is_deletion => return Ok(Vec::new()),
-        None => return Err(Loss::Unreadable),
-    };
+/// Reads PostgreSQL's text of a value for a sink. It stays text if SQL cannot read it, or if no
+/// target has another form for its type.
+pub fn value_of_text(text: String, kind: Type) -> Value {
+    let is_taken_as_text =
+        kind.is_string() || matches!(kind, Type::Json | Type::Jsonb | Type::Uuid | Type::Interval);
+    if is_taken_as_text {
+        return text.into();
+    }
+    Value::parse(&text, kind, &Zone::utc()).unwrap_or_else(|_| text.into())
+}
 
-    let utc = Zone::utc();
-    let texts = values
-        .iter()
-        .zip(columns)
-        .map(|(value, column)| (!value.is_null()).then(|| value.to_text(column.kind(), &utc)));
-    Ok(texts.collect())
+fn view_values(entry: &Entry<'_>, layout: u64) -> Result<Vec<Value>, Loss> {
+    let logged = LoggedRow::read(entry.row).filter(|it| it.layout == layout);
+    match logged.and_then(|it| decode_row(it.columns)) {
+        Some(values) => Ok(values),
+        None if entry.is_deletion => Ok(Vec::new()),
+        None => Err(Loss::Unreadable),
+    }
 }
 
 /// A short key has the text that `SUBSCRIBE` shows.
@@ -172,5 +187,31 @@ impl<'a> Entry<'a> {
         bytes.put_slice(self.key);
         bytes.put_slice(self.row);
         bytes.into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_prints_as_the_text_that_it_was_read_from() {
+        for (text, kind, stays_text) in [
+            ("1.50", Type::Numeric, false),
+            ("NaN", Type::Numeric, true),
+            ("0.1", Type::Float4, false),
+            ("-infinity", Type::Date, false),
+            ("2020-00-15", Type::Date, true),
+            ("0044-03-15 12:00:00.5+00 BC", Type::TimestampTz, false),
+            ("24:00:00", Type::Time, false),
+            ("{1,NULL}", Type::Array(&Type::Int4), false),
+            ("{{1},{2}}", Type::Array(&Type::Int4), true),
+            ("[0:1]={1,2}", Type::Array(&Type::Int4), true),
+            ("{\"a\": 1}", Type::Jsonb, true),
+        ] {
+            let value = value_of_text(text.to_owned(), kind);
+            assert_eq!(matches!(value, Value::Text(_)), stays_text, "{text}");
+            assert_eq!(value.to_text(kind, &Zone::utc()), text);
+        }
     }
 }

@@ -94,7 +94,7 @@ impl Connection {
             return Ok(());
         }
         let dialect = self.sql.quoting.dialect;
-        let value = columns::cell(dialect, column, column.missing_value.clone())?;
+        let value = columns::missing_cell(dialect, column)?;
         let update = self.sql.set_column(layout, column, value);
         self.query(update).await.map(drop)
     }

@@ -1,10 +1,11 @@
 //! Pure: the type and the values that each database gets for a column with a type of PostgreSQL.
 
 use crate::database::{address::Dialect, cell::Cell, column::Kind, driver::Error, table::Table};
-use base::hex::from_hex;
-use connect_api::table_sink::{TableLayout, TargetColumn, is_zero_date, option_for};
-use schema::data::Decimal;
+use connect_api::table_sink::{
+    TableLayout, TargetColumn, Type, Value, Zone, is_zero_date, option_for,
+};
 use std::collections::BTreeMap;
+use table::feed::value_of_text;
 
 /// The types that every PostgreSQL has, and whose text does not depend on the server.
 const PORTABLE_TYPES: &str = "bool box bpchar bytea cidr circle date daterange \
@@ -20,28 +21,32 @@ const MYSQL_ZERO_DATE: &str = "0000-00-00";
 
 /// A `varchar` becomes `text`, because PostgreSQL refuses another length below a view.
 pub(super) fn postgres_type(column: &TargetColumn) -> String {
-    match column.type_name.as_str() {
-        _ if PORTABLE_TYPES
-            .split(' ')
-            .any(|it| it == column.element_type()) =>
-        {
-            declared_type(column)
-        }
-        "bit" => "varbit".to_owned(),
-        "_bit" => "varbit[]".to_owned(),
-        "_text" | "_varchar" => "text[]".to_owned(),
-        _ => "text".to_owned(),
+    let base_name = column.column_type.base_name();
+    if PORTABLE_TYPES.split(' ').any(|it| it == base_name) {
+        return declared_type(column);
     }
+
+    let name = match (base_name, column.column_type.is_array()) {
+        ("bit", false) => "varbit",
+        ("bit", true) => "varbit[]",
+        ("text" | "varchar", true) => "text[]",
+        _ => "text",
+    };
+    name.to_owned()
 }
 
 /// Returns a type of PostgreSQL with its digits or its length.
 pub(super) fn declared_type(column: &TargetColumn) -> String {
-    let element = match (column.element_type(), column.digits(), column.length()) {
+    let element = match (
+        column.column_type.base_name(),
+        column.digits(),
+        column.length(),
+    ) {
         (name, Some((precision, scale)), _) => format!("{name}({precision},{scale})"),
         (name, _, Some(length)) => format!("{name}({length})"),
         (name, ..) => name.to_owned(),
     };
-    if column.type_name.starts_with('_') {
+    if column.column_type.is_array() {
         element + "[]"
     } else {
         element
@@ -50,17 +55,17 @@ pub(super) fn declared_type(column: &TargetColumn) -> String {
 
 /// Returns `None` for text and bytes, whose type depends on whether they are in the key.
 pub(super) fn mysql_type(column: &TargetColumn) -> Option<String> {
-    let name = match column.type_name.as_str() {
-        "bool" => "BOOLEAN",
-        "int2" => "SMALLINT",
-        "int4" => "INT",
-        "int8" => "BIGINT",
-        "float4" | "float8" => "DOUBLE",
-        "date" => "DATE",
-        "time" => "TIME(6)",
-        "timestamp" | "timestamptz" => "DATETIME(6)",
-        "uuid" => "CHAR(36)",
-        "numeric" => {
+    let name = match column.kind() {
+        Type::Bool => "BOOLEAN",
+        Type::Int2 => "SMALLINT",
+        Type::Int4 => "INT",
+        Type::Int8 => "BIGINT",
+        Type::Float4 | Type::Float8 => "DOUBLE",
+        Type::Date => "DATE",
+        Type::Time => "TIME(6)",
+        Type::Timestamp | Type::TimestampTz => "DATETIME(6)",
+        Type::Uuid => "CHAR(36)",
+        Type::Numeric => {
             let (precision, scale) = mysql_digits(column);
             return Some(format!("DECIMAL({precision},{scale})"));
         }
@@ -71,10 +76,10 @@ pub(super) fn mysql_type(column: &TargetColumn) -> Option<String> {
 
 /// SQLite's own numbers would keep only 15 digits of a `numeric`.
 pub(super) fn sqlite_type(column: &TargetColumn) -> &'static str {
-    match column.type_name.as_str() {
-        "bool" | "int2" | "int4" | "int8" => "INTEGER",
-        "float4" | "float8" => "REAL",
-        "bytea" => "BLOB",
+    match column.kind() {
+        Type::Bool | Type::Int2 | Type::Int4 | Type::Int8 => "INTEGER",
+        Type::Float4 | Type::Float8 => "REAL",
+        Type::Bytea => "BLOB",
         _ => "TEXT",
     }
 }
@@ -85,53 +90,34 @@ fn mysql_digits(column: &TargetColumn) -> (i32, i32) {
     column.digits().filter(fits).unwrap_or(MYSQL_DIGITS)
 }
 
-/// Fails for a value that the database would change without an error.
-pub(super) fn cell(
-    dialect: Dialect,
-    column: &TargetColumn,
-    text: Option<String>,
-) -> Result<Cell, Error> {
-    let Some(text) = text else {
-        return Ok(Cell::Null);
-    };
+/// Returns the value of a column in the rows that are older than it.
+pub(super) fn missing_cell(dialect: Dialect, column: &TargetColumn) -> Result<Cell, Error> {
+    match &column.missing_value {
+        Some(text) => cell(dialect, column, &value_of_text(text.clone(), column.kind())),
+        None => Ok(Cell::Null),
+    }
+}
 
-    let cell = match (column.type_name.as_str(), dialect) {
-        (_, Dialect::Postgres) if text.contains('\0') => {
-            return Err(Error::permanent(format!(
+/// Fails for a value that the database would change without an error.
+pub(super) fn cell(dialect: Dialect, column: &TargetColumn, value: &Value) -> Result<Cell, Error> {
+    if value.is_null() {
+        return Ok(Cell::Null);
+    }
+
+    let kind = column.kind();
+    if dialect == Dialect::Postgres {
+        return match text_cell(value, kind) {
+            Cell::Text(text) if text.as_utf8().contains(&0) => Err(Error::permanent(format!(
                 "PostgreSQL cannot store the character NUL in {}; correct the row",
                 column.name
-            )));
-        }
-        (_, Dialect::Postgres) => return Ok(Cell::Text(text.into())),
-        ("bool", _) => Some(Cell::Boolean(text.starts_with('t'))),
-        ("int2" | "int4" | "int8", _) => text.parse().ok().map(Cell::Integer),
-        ("float4" | "float8", _) => text
-            .parse()
-            .ok()
-            .filter(|it: &f64| it.is_finite())
-            .map(Cell::Float),
-        ("bytea", _) => text
-            .strip_prefix("\\x")
-            .and_then(from_hex)
-            .map(|it| Cell::Bytes(it.as_slice().into())),
-        ("numeric", Dialect::Mysql) => text
-            .parse::<Decimal>()
-            .ok()
-            .and_then(|it| it.with_scale(mysql_digits(column).1))
-            .map(Cell::Decimal),
-        ("date" | "timestamp" | "timestamptz", Dialect::Mysql) if text == "-infinity" => {
-            Some(Cell::Text(MYSQL_ZERO_DATE.into()))
-        }
-        ("date" | "timestamp" | "timestamptz", Dialect::Mysql) => {
-            let is_ordinary = text.ends_with(|last: char| last.is_ascii_digit());
-            is_ordinary.then(|| Cell::Text(text.trim_end_matches("+00").into()))
-        }
-        // SQLite's functions read a time without an offset as UTC, and do not read this one.
-        ("timestamptz", Dialect::Sqlite) => Some(Cell::Text(text.trim_end_matches("+00").into())),
-        _ => return Ok(Cell::Text(text.into())),
-    };
-    cell.ok_or_else(|| {
-        let remedy = match option_for(&column.type_name, &text) {
+            ))),
+            cell => Ok(cell),
+        };
+    }
+
+    native_cell(dialect, column, value).ok_or_else(|| {
+        let text = value.to_text(kind, &Zone::utc());
+        let remedy = match option_for(kind, value) {
             Some(option) => format!("create the sink again with {option}"),
             None => "cast the column in a view".to_owned(),
         };
@@ -142,15 +128,69 @@ pub(super) fn cell(
     })
 }
 
+/// Returns `None` if the column in MySQL or SQLite cannot hold the value.
+fn native_cell(dialect: Dialect, column: &TargetColumn, value: &Value) -> Option<Cell> {
+    let kind = column.kind();
+    let is_mysql = dialect == Dialect::Mysql;
+    let text = || value.to_text(kind, &Zone::utc());
+
+    Some(match (value, kind) {
+        (Value::Bool(truth), _) => Cell::Boolean(*truth),
+        (Value::Int(number), _) if kind.is_integer() => Cell::Integer(*number),
+        (Value::Float(number), _) if !number.is_finite() => return None,
+        // The column is a double, which would show 0.1 as 0.10000000149011612.
+        (Value::Float(_), Type::Float4) => Cell::Float(text().parse().ok()?),
+        (Value::Float(number), _) => Cell::Float(*number),
+        (Value::Bytes(bytes), _) => Cell::Bytes(bytes.clone()),
+        (Value::Numeric(number), _) if is_mysql => {
+            Cell::Decimal(number.with_scale(mysql_digits(column).1)?)
+        }
+        (_, Type::Numeric) if is_mysql => return None,
+        (
+            _,
+            Type::Bool
+            | Type::Int2
+            | Type::Int4
+            | Type::Int8
+            | Type::Float4
+            | Type::Float8
+            | Type::Bytea,
+        ) => return None,
+        (Value::Date(i32::MIN) | Value::Timestamp(i64::MIN), _) if is_mysql => {
+            Cell::Text(MYSQL_ZERO_DATE.into())
+        }
+        // MySQL has neither `infinity` nor years BC.
+        _ if is_mysql && has_date(column) => {
+            let time =
+                Some(text()).filter(|it| it.ends_with(|last: char| last.is_ascii_digit()))?;
+            Cell::Text(time.trim_end_matches("+00").into())
+        }
+        // SQLite's functions read a time without an offset as UTC, and do not read this one.
+        (_, Type::TimestampTz) => Cell::Text(text().trim_end_matches("+00").into()),
+        _ => text_cell(value, kind),
+    })
+}
+
+fn text_cell(value: &Value, kind: Type) -> Cell {
+    match value {
+        Value::Text(text) => Cell::Text(text.clone()),
+        _ => Cell::Text(value.to_text(kind, &Zone::utc()).into()),
+    }
+}
+
 /// Fails for a time whose seconds have more places than its column.
 pub(super) fn check_times(
     layout: &TableLayout,
-    row: &[Option<String>],
+    row: &[Value],
     places: &BTreeMap<String, usize>,
 ) -> Result<(), Error> {
-    for (column, cell) in layout.columns.iter().zip(row) {
-        if let (Some(places), Some(text)) = (places.get(&column.name), cell)
-            && let Some((_, fraction)) = text.split_once('.')
+    for (column, value) in layout.columns.iter().zip(row) {
+        let Some(places) = places.get(&column.name) else {
+            continue;
+        };
+
+        let text = value.to_text(column.kind(), &Zone::utc());
+        if let Some((_, fraction)) = text.split_once('.')
             && fraction
                 .bytes()
                 .take_while(u8::is_ascii_digit)
@@ -166,11 +206,12 @@ pub(super) fn check_times(
     Ok(())
 }
 
+/// Returns a text that PostgreSQL reads as the value of a cell, whose column can have any type.
 pub(super) fn text(cell: &Cell, column: &TargetColumn) -> Option<String> {
     let text = (*cell != Cell::Null).then(|| cell.to_string())?;
 
     // A source has MySQL's `BIT` and `YEAR` as numbers, and the driver reads bytes and a date.
-    let is_number = matches!(&*column.type_name, "int2" | "int4" | "int8" | "numeric");
+    let is_number = column.kind().is_integer() || column.kind() == Type::Numeric;
     match cell {
         Cell::Bytes(bytes) if is_number && bytes.len() <= size_of::<u64>() => {
             let bits = bytes
@@ -190,13 +231,16 @@ pub(super) fn text(cell: &Cell, column: &TargetColumn) -> Option<String> {
 }
 
 /// Whether the database takes such a date depends on its kind and its mode.
-pub(super) fn has_zero_date(layout: &TableLayout, row: &[Option<String>]) -> bool {
+pub(super) fn has_zero_date(layout: &TableLayout, row: &[Value]) -> bool {
     let mut cells = layout.columns.iter().zip(row);
-    cells.any(|(column, text)| has_date(column) && text.as_deref().is_some_and(is_zero_date))
+    cells.any(|(column, value)| has_date(column) && is_zero_date(value))
 }
 
 fn has_date(column: &TargetColumn) -> bool {
-    matches!(&*column.type_name, "date" | "timestamp" | "timestamptz")
+    matches!(
+        column.kind(),
+        Type::Date | Type::Timestamp | Type::TimestampTz
+    )
 }
 
 /// Adds the key of a row to the error about one of its values.
@@ -229,11 +273,11 @@ pub(super) fn misfit(layout: &TableLayout, table: &Table, dialect: Dialect) -> O
 }
 
 fn would_round(column: &TargetColumn, kind: &Kind, dialect: Dialect) -> bool {
-    let needed_scale = match column.type_name.as_str() {
-        "numeric" if dialect == Dialect::Mysql => mysql_digits(column).1,
-        "numeric" => column.digits().map_or(i32::MAX, |(_, scale)| scale),
-        "float4" | "float8" => i32::MAX,
-        "timestamp" | "timestamptz" => return *kind == Kind::Date,
+    let needed_scale = match column.kind() {
+        Type::Numeric if dialect == Dialect::Mysql => mysql_digits(column).1,
+        Type::Numeric => column.digits().map_or(i32::MAX, |(_, scale)| scale),
+        Type::Float4 | Type::Float8 => i32::MAX,
+        Type::Timestamp | Type::TimestampTz => return *kind == Kind::Date,
         _ => return false,
     };
     match kind {
@@ -244,8 +288,8 @@ fn would_round(column: &TargetColumn, kind: &Kind, dialect: Dialect) -> bool {
         Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64 | Kind::UnsignedInt64 => {
             needed_scale > 0
         }
-        Kind::Float32 => column.type_name != "float4",
-        Kind::Float64 => column.type_name == "numeric",
+        Kind::Float32 => column.kind() != Type::Float4,
+        Kind::Float64 => column.kind() == Type::Numeric,
         _ => false,
     }
 }

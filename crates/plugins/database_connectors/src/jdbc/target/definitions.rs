@@ -10,7 +10,7 @@ use crate::{
     },
     jdbc::{select::placeholder, write::Shape},
 };
-use connect_api::table_sink::{TableLayout, TargetColumn};
+use connect_api::table_sink::{TableLayout, TargetColumn, Type};
 use table::source::short_name;
 
 /// PostgreSQL cuts longer names off.
@@ -180,7 +180,7 @@ impl Definitions {
     /// Returns the value of a column in older rows, if a default is sure to keep it exactly.
     pub(super) fn default_of(&self, column: &TargetColumn) -> Option<String> {
         let dialect = self.quoting.dialect;
-        let cell = columns::cell(dialect, column, column.missing_value.clone()).ok()?;
+        let cell = columns::missing_cell(dialect, column).ok()?;
         let text = cell.to_string().replace('\'', "''");
 
         // MySQL's LONGTEXT takes no literal, and a backslash depends on the session's mode.
@@ -315,9 +315,9 @@ impl Definitions {
             .count();
         let length = MYSQL_KEY_CHARACTERS / strings_in_key.max(1);
         let is_in_key = layout.key_columns().any(|it| it == column);
-        match column.type_name.as_str() {
-            "bytea" if is_in_key => format!("VARBINARY({length})"),
-            "bytea" => "LONGBLOB".to_owned(),
+        match column.kind() {
+            Type::Bytea if is_in_key => format!("VARBINARY({length})"),
+            Type::Bytea => "LONGBLOB".to_owned(),
             _ if is_in_key => format!(
                 "VARCHAR({length}) CHARACTER SET utf8mb4 COLLATE {}",
                 self.key_collation

@@ -79,7 +79,7 @@ impl Migration {
             };
 
             // A type that somebody else has chosen stays until the original's changes.
-            let is_unchanged = (&old.type_name, old.modifier) == (&new.type_name, new.modifier);
+            let is_unchanged = old.has_type_of(new);
             let wanted = sql.column_type(layout, new);
             let keeps_type = match types.get(&old.name) {
                 Some(present) => *present == wanted || (is_intact && is_unchanged),

@@ -5,7 +5,7 @@
 
 use super::definitions::plain;
 use crate::database::{driver::Write, table::Table};
-use connect_api::table_sink::TableLayout;
+use connect_api::table_sink::{TableLayout, Type};
 
 /// Prepares a session. Without this mode, an `AUTO_INCREMENT` column takes 0 for its next number.
 pub(super) const SETUP: &str = "SET @mainstem_own_zone = @@time_zone, \
@@ -14,7 +14,7 @@ pub(super) const SETUP: &str = "SET @mainstem_own_zone = @@time_zone, \
 /// Whether a table has a `TIMESTAMP` for one of the instants of a layout.
 pub(super) fn needs_utc(layout: &TableLayout, table: &Table) -> bool {
     let mut columns = layout.columns.iter();
-    columns.any(|it| it.type_name == "timestamptz" && table.instants.contains(&it.name))
+    columns.any(|it| it.kind() == Type::TimestampTz && table.instants.contains(&it.name))
 }
 
 pub(super) fn enter_utc() -> Write {

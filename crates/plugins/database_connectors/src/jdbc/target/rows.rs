@@ -14,7 +14,7 @@ use crate::{
         write::{Change, Shape},
     },
 };
-use connect_api::table_sink::{TableLayout, TextRow};
+use connect_api::table_sink::{TableLayout, TargetRow};
 use std::collections::BTreeMap;
 
 /// A table that takes the rows of a layout.
@@ -40,7 +40,7 @@ impl Receiver<'_> {
         &self,
         sql: &Definitions,
         change: Change,
-        rows: Vec<TextRow>,
+        rows: Vec<TargetRow>,
         suspects: &mut Suspects,
     ) -> Result<Vec<Write>> {
         let layout = self.layout;
@@ -64,12 +64,11 @@ impl Receiver<'_> {
         suspects.has_zero_date |= rows.iter().any(|row| columns::has_zero_date(layout, row));
 
         let mut cells = Vec::with_capacity(rows.len());
-        for mut row in rows {
+        for row in rows {
             columns::check_times(layout, &row, self.time_places)?;
             let mut values = Row::with_capacity(row.len());
             for at in layout.key.iter().chain(&others) {
-                let value =
-                    columns::cell(sql.quoting.dialect, &layout.columns[*at], row[*at].take());
+                let value = columns::cell(sql.quoting.dialect, &layout.columns[*at], &row[*at]);
                 values.push(value.map_err(|error| columns::in_row(error, layout, &values))?);
             }
             cells.push(values);

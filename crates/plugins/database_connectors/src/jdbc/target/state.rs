@@ -136,7 +136,6 @@ pub(super) fn select_all(sql: &Definitions) -> Write {
 pub(super) fn layout() -> TableLayout {
     let column = |name: &str| TargetColumn {
         name: name.to_owned(),
-        type_name: "text".to_owned(),
         modifier: -1,
         ..TargetColumn::default()
     };

@@ -26,7 +26,7 @@ use crate::{
 };
 use connect_api::{
     connector::Step,
-    table_sink::{JointTable, RowOperation, Setback, TableLayout, TargetTransaction, TextRow},
+    table_sink::{JointTable, RowOperation, Setback, TableLayout, TargetRow, TargetTransaction},
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -274,7 +274,7 @@ impl Transaction {
         &mut self,
         layout: &TableLayout,
         operation: RowOperation,
-        rows: Vec<TextRow>,
+        rows: Vec<TargetRow>,
     ) -> Result<(), Setback> {
         let (Some(connection), Some(member)) =
             (&self.connection, self.members.get_mut(&layout.name))
@@ -423,7 +423,7 @@ impl TargetTransaction for Transaction {
         &'a mut self,
         table: &'a TableLayout,
         operation: RowOperation,
-        rows: Vec<TextRow>,
+        rows: Vec<TargetRow>,
     ) -> Step<'a, Result<(), Setback>> {
         Box::pin(self.add_rows(table, operation, rows))
     }

@@ -220,6 +220,7 @@ fn job(
             context.engine.current().objects(),
             context.environment.host.registry.as_ref(),
             wait,
+            context.commands.confirmation(),
         )?),
         None => {
             let codec = PublicCodec::new(&view.plan, &view.topic, view.formats, registry.as_ref());

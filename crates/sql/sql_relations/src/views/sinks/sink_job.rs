@@ -16,7 +16,7 @@ use sql_catalog::catalog::{
 };
 use sql_runtime::runtime::outage::RegistryWait;
 use sql_views::{InheritedKey, InheritedParts, RowWriter, SinkJob, ValueSource, WriteError};
-use std::sync::Arc;
+use std::sync::{Arc, atomic::AtomicBool};
 use streams::Headers;
 use table::events::{TYPES_HEADER, types_header};
 
@@ -26,12 +26,16 @@ pub(crate) fn sink_job(
     objects: &Objects,
     registry: Option<&Arc<dyn Registry>>,
     wait: &Arc<RegistryWait>,
+    is_upgrade_confirmed: Arc<AtomicBool>,
 ) -> Result<SinkJob> {
     let waiting = registry.map(|it| wait.around(it));
     let Encoders { key, value } =
         Encoders::new(&view.plan, &view.topic, &output.layout, waiting.as_ref())?;
     let value = match value {
-        Some(encoder) => ValueSource::Rows(Box::new(ValueEncoder::new(encoder, &view.plan))),
+        Some(encoder) => {
+            let encoder = encoder.with_confirmation(is_upgrade_confirmed);
+            ValueSource::Rows(Box::new(ValueEncoder::new(encoder, &view.plan)))
+        }
         None => ValueSource::Original(schema_provider(view, registry, wait)),
     };
     let feeds_connector = matches!(
@@ -148,11 +152,9 @@ impl Encoders {
             (ValueEncoding::Format(format), _) => {
                 Some(RowEncoder::new(plan.columns(), format, part(false))?)
             }
-            (ValueEncoding::TableRows | ValueEncoding::ConnectorRows { is_columnar: false }, _) => {
-                Some(RowEncoder::table_rows(plan.columns()))
-            }
-            (ValueEncoding::ConnectorRows { is_columnar: true }, _) => {
-                Some(RowEncoder::columnar_rows(plan.columns()))
+            (ValueEncoding::TableRows, _) => Some(RowEncoder::table_rows(plan.columns())),
+            (ValueEncoding::ConnectorRows { is_columnar }, _) => {
+                Some(RowEncoder::connector_rows(plan.columns(), is_columnar))
             }
         };
 

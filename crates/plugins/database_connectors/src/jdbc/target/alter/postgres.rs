@@ -67,7 +67,7 @@ impl Connection {
         let mut types = BTreeMap::new();
         for row in self.facts(COLUMNS, layout).await? {
             let column = TargetColumn {
-                type_name: row[1].to_string(),
+                column_type: row[1].to_string().into(),
                 modifier: row[2].to_string().parse().unwrap_or(-1),
                 ..TargetColumn::default()
             };
