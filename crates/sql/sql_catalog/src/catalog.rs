@@ -21,7 +21,6 @@ pub mod objects;
 pub(crate) mod pauses;
 pub mod record_source;
 pub mod relation;
-pub mod replica;
 pub mod sink;
 pub mod source;
 pub mod stored_table;

@@ -7,8 +7,9 @@
 //!
 //! | layer | what it has |
 //! |---|---|
-//! | `catalog`, `engine` (each one module) | The objects as commands store them, and the state machine that applies commands, with ksqlDB's state as its guest. |
 //! | `options` (each one module) | Each option of a statement, with its type, default and prose. |
+//! | `kinds` (each one module) | Each kind of source or sink that has a connector: its options, checks and stored form. |
+//! | `catalog`, `engine` (each one module) | The objects as commands store them, and the state machine that applies commands, with ksqlDB's state as its guest. |
 //! | `sources`, `views` | The rules among options, and which views can share work or keep their state. |
 //!
 //! This crate is internal. Programs depend on `mainstem-sql`.
@@ -19,6 +20,7 @@
 
 pub mod catalog;
 pub mod engine;
+pub mod kinds;
 pub mod options;
 pub mod sources;
 pub mod views;

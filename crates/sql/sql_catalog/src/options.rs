@@ -2,7 +2,8 @@
 //!
 //! [`declared`] has each option with its name, type, default and prose, and [`statements`] says
 //! which statement has which. Parsers, hints, the export and the manual read these two tables.
-//! Rules among several options stay code, in `sources` and `views`.
+//! Rules among several options stay code, in `sources` and `views`. Each kind of source or sink with
+//! a connector has its own declarations and its own list, in `kinds`.
 //!
 //! A name or a value can have an alias. Every server parses the stored options of a view again,
 //! and 0.4.0 knows no alias. So no command has one: see [`Statement::stored_spelling`].
@@ -26,7 +27,7 @@ pub struct Declaration<T: ?Sized = dyn AnyType> {
     /// As a statement would write it. A default that depends on something else is in the prose.
     pub default: Option<&'static str>,
     pub prose: &'static str,
-    value_type: T,
+    pub(crate) value_type: T,
 }
 
 impl<T: ValueType> Declaration<T> {
@@ -157,7 +158,7 @@ fn with_alias(name: &str, alias: Option<&str>) -> String {
 }
 
 /// Joins words with commas, and the last two with a conjunction.
-fn enumeration(words: &[impl AsRef<str>], conjunction: &str) -> String {
+pub(crate) fn enumeration(words: &[impl AsRef<str>], conjunction: &str) -> String {
     let words = Vec::from_iter(words.iter().map(AsRef::as_ref));
     match words.as_slice() {
         [first @ .., last] if !first.is_empty() => {

@@ -7,12 +7,8 @@
 pub mod choice_changes;
 pub mod clause;
 pub mod connect;
-pub mod event_settings;
 mod event_warnings;
-pub mod options;
 pub mod service;
-pub mod sink_settings;
-pub mod source_settings;
 pub mod source_state;
 mod source_tables;
 pub mod upstream;

@@ -1,10 +1,18 @@
 //! What a command stores about a sink, or about a source that follows a database.
+mod json;
+
 use super::{
     objects::{Objects, Privileges},
     relation::{Relation, RelationId},
     waiting_sinks::InputWait,
 };
-use connect_api::table_sink::{EVENT_TARGET, RECORDS};
+use crate::kinds::{
+    ConnectorConfig,
+    sink::{Sink, jdbc::Jdbc},
+    source::DatabaseSource,
+};
+use connect_api::config_def::Settings;
+use json::StoredConnector;
 use postgres_wire::{PUBLIC, codes};
 use query::{Error, Result, definition::Name, quote_identifier};
 use serde::{Deserialize, Serialize};
@@ -16,24 +24,20 @@ use web::{Operation, Right};
 
 /// An object whose work a connector of Kafka Connect does.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(try_from = "StoredConnector", into = "StoredConnector")]
 pub struct ManagedConnector {
     /// A random number.
     pub id: u64,
     /// A source has a schema of its own name.
     pub schema: String,
     pub name: String,
-    /// The word after FROM or INTO.
-    pub system: String,
     pub privileges: Privileges,
-    /// The connector's class and options. A SECRET is a reference that only the worker resolves.
-    pub settings: BTreeMap<String, String>,
+    pub config: ConnectorConfig,
     pub role: Role,
     /// What its statement has after the system, with a reference in the place of each plain secret.
-    #[serde(default)]
     pub clause: String,
     /// Set for the sink of a relation. That of a schema has it only from `on_cascade = 'wait'` of
     /// release 0.5.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<InputWait>,
 }
 
@@ -69,10 +73,10 @@ pub struct ConnectorChange {
 impl ConnectorChange {
     /// Returns the connector if it is new, or has other settings.
     pub fn configured(&self) -> Option<&ManagedConnector> {
-        let earlier = self.before.as_ref().map(|it| &it.settings);
+        let earlier = self.before.as_ref().map(ManagedConnector::settings);
         self.after
             .as_ref()
-            .filter(|it| Some(&it.settings) != earlier)
+            .filter(|it| Some(it.settings()) != earlier)
     }
 
     pub fn created(&self) -> Option<&ManagedConnector> {
@@ -85,9 +89,72 @@ impl ManagedConnector {
         self.role == Role::Source
     }
 
+    /// # Panics
+    ///
+    /// If it is a sink.
+    pub fn source(&self) -> &DatabaseSource {
+        match &self.config {
+            ConnectorConfig::Source(source) => source,
+            ConnectorConfig::Sink(_) => panic!("the sink {} is used as a source", self.name),
+        }
+    }
+
+    /// Returns a source with another address, login or choice of tables.
+    pub fn with_source(&self, source: DatabaseSource) -> Self {
+        Self {
+            config: ConnectorConfig::Source(source),
+            ..self.clone()
+        }
+    }
+
+    pub fn sink(&self) -> Option<&Sink> {
+        match &self.config {
+            ConnectorConfig::Source(_) => None,
+            ConnectorConfig::Sink(sink) => Some(sink),
+        }
+    }
+
+    pub fn jdbc(&self) -> Option<&Jdbc> {
+        self.sink()?.jdbc()
+    }
+
+    /// Returns the word after FROM or INTO.
+    pub fn system(&self) -> &'static str {
+        match &self.config {
+            ConnectorConfig::Source(source) => source.system(),
+            ConnectorConfig::Sink(sink) => sink.target.system(),
+        }
+    }
+
+    /// Returns the class and the settings of its connector.
+    pub fn settings(&self) -> Settings {
+        match &self.config {
+            ConnectorConfig::Source(source) => source.settings(&self.name, self.id),
+            ConnectorConfig::Sink(sink) => sink.settings(),
+        }
+    }
+
+    /// Whether it is a sink whose statement asks for what a stored one does.
+    pub fn has_options_of(&self, stored: &Self) -> bool {
+        let sinks = self.sink().zip(stored.sink());
+        sinks.is_some_and(|(sink, stored)| sink.has_options_of(stored))
+    }
+
+    /// Whether both are sinks whose options name the same target.
+    pub fn shares_target_with(&self, other: &Self) -> bool {
+        let sinks = self.sink().zip(other.sink());
+        sinks.is_some_and(|(sink, other)| sink.shares_target_with(other))
+    }
+
+    /// Whether it merges the schemas of a database, although a new sink would keep them.
+    pub fn needs_merge_option(&self) -> bool {
+        matches!(self.role, Role::SchemaSink { .. })
+            && self.jdbc().is_some_and(Jdbc::needs_merge_option)
+    }
+
     /// Whether it is a plain connector that reads a topic, and so knows no tables.
     pub fn delivers_events(&self) -> bool {
-        self.settings.contains_key(EVENT_TARGET)
+        self.sink().is_some_and(|it| it.events.is_some())
     }
 
     pub fn delivers_tables(&self) -> bool {
@@ -96,7 +163,7 @@ impl ManagedConnector {
 
     /// Whether it posts each row of a table once, when that enters. Its position belongs to its id.
     pub fn sends_alerts(&self) -> bool {
-        self.delivers_tables() && self.settings.get(RECORDS).is_some_and(|it| it == "alerts")
+        self.sink().is_some_and(Sink::sends_alerts)
     }
 
     pub fn own_view(&self) -> Option<RelationId> {
@@ -132,19 +199,24 @@ impl ManagedConnector {
         }
     }
 
-    /// It begins as the topics of its schema do, so that a team's prefix covers it.
     pub fn connector_name(&self) -> String {
-        if self.is_source() || self.schema == PUBLIC {
-            format!("{}-{}", self.name, self.noun())
-        } else if let Some(prefix) = &self.privileges.prefix {
-            format!("{prefix}{}-sink", self.name)
-        } else {
-            format!("{}-{}-sink", self.schema, self.name)
+        if self.is_source() {
+            return format!("{}-source", self.name);
         }
+        sink_connector_name(&self.schema, self.privileges.prefix.as_deref(), &self.name)
     }
 
     pub fn right(&self, operation: Operation) -> Right {
         operation.on_group(format!("connect-{}", self.connector_name()))
+    }
+}
+
+/// It begins as the topics of the sink's schema do, so that a team's prefix covers it.
+pub fn sink_connector_name(schema: &str, prefix: Option<&str>, sink: &str) -> String {
+    match prefix {
+        _ if schema == PUBLIC => format!("{sink}-sink"),
+        Some(prefix) => format!("{prefix}{sink}-sink"),
+        None => format!("{schema}-{sink}-sink"),
     }
 }
 

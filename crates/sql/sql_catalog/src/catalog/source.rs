@@ -1,5 +1,6 @@
 //! What a command stores about a relation of `CREATE SOURCE`.
 use super::{definition::Extent, objects::Objects, relation::Relation};
+use crate::options::declared::SecretEncoding;
 use postgres_wire::codes;
 use query::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -55,22 +56,6 @@ pub struct Proof {
     /// It decides in the place of the usual comparison with the HMAC of the body.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Box<SourceExpression>>,
-}
-
-/// How a secret spells the key of an HMAC.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum SecretEncoding {
-    #[default]
-    Text,
-    Base64,
-    Hex,
-}
-
-impl SecretEncoding {
-    pub(crate) fn is_text(&self) -> bool {
-        *self == Self::Text
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

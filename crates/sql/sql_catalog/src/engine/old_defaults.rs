@@ -7,21 +7,18 @@ use super::{
     Command,
     settings::{COLLECT_LIMITS, REOPENS_SESSIONS},
 };
-use crate::catalog::{
-    connectors::{ManagedConnector, Role},
-    relation::{Relation, RelationId, ViewQuery},
-    replica::{JDBC, MERGE_SCHEMAS, needs_merge_option},
-    waiting_sinks::InputWait,
+use crate::{
+    catalog::{
+        connectors::{ManagedConnector, Role},
+        relation::{Relation, RelationId, ViewQuery},
+        waiting_sinks::InputWait,
+    },
+    options::statements::{REMOVED_LATE_AFTER, REMOVED_ON_CASCADE},
 };
 use std::collections::BTreeMap;
 
 const HAS_COLLECT_LIMITS: &str = "mainstem.collect.limits";
 pub const CLOSES_SESSIONS: &str = "mainstem.closes.sessions";
-
-/// An option of views and sinks up to release 0.5.0.
-pub(crate) const REMOVED_LATE_AFTER: &str = "late_after";
-/// An option of sinks up to release 0.5.0.
-pub(crate) const REMOVED_ON_CASCADE: &str = "on_cascade";
 
 const OLD_DEFAULTS: &[OldDefault] = &[
     OldDefault {
@@ -149,16 +146,11 @@ pub(super) fn let_sink_wait(
 }
 
 /// Up to release 0.5.0, a sink has merged the schemas of its database unless it said otherwise.
-/// Its settings still mean that, and stay as its connector has them.
+/// Its stored form still means that, so its connector keeps its settings.
 pub(super) fn pin_merged_schemas(sink: &mut ManagedConnector) {
-    let option = format!("schemas = '{MERGE_SCHEMAS}'");
-    let is_affected = sink.system == JDBC
-        && matches!(sink.role, Role::SchemaSink { .. })
-        && needs_merge_option(&sink.settings)
-        && !sink.clause.contains("schemas = ");
-
+    let is_affected = sink.needs_merge_option() && !sink.clause.contains("schemas = ");
     if is_affected && let Some(start) = sink.clause.strip_suffix(')') {
-        sink.clause = format!("{start}, {option})");
+        sink.clause = format!("{start}, schemas = 'merge')");
     }
 }
 

@@ -1,20 +1,17 @@
-//! Every option, with its type, name, default and prose.
+//! The options, each with its type, name, default and prose. A kind of source or sink with a
+//! connector declares in its own module those that only it has.
 //!
 //! A name that has another meaning or default in another statement, such as `partitions`, has a
 //! declaration for each.
-use super::{
-    Declaration,
-    values::{
-        Choice, Columns, Interval, Limit, LongInterval, Milliseconds, Number, Records, Secret,
-        SettingWord, Size, Start, Text, Word,
-    },
-};
-use crate::catalog::{
-    sink::ValueEncoding,
-    source::{Envelope, RecordFormat, SecretEncoding, TimestampUnit},
+use super::values::{
+    Choice, Columns, Interval, Limit, LongInterval, Number, Records, Secret, Size, Start, Text,
 };
 use incremental::ClockRule;
-use row_formats::view_topic::formats::ViewFormat;
+use row_formats::{
+    source::{Envelope, RecordFormat, TimestampUnit},
+    view_topic::formats::ViewFormat,
+};
+use serde::{Deserialize, Serialize};
 
 /// Each stage of an epoch costs a message from every worker to every other one.
 pub(crate) const MAX_WORKERS: i64 = 64;
@@ -33,12 +30,13 @@ const VIEW_FORMATS: Choice<ViewFormat> = Choice::of(&[
 ])
 .with_alias("json_sr", "json_schema");
 
-const SINK_FORMATS: Choice<ValueEncoding> = Choice::of(&[
-    ("json", ValueEncoding::Format(RecordFormat::Json)),
-    ("avro", ValueEncoding::Format(RecordFormat::Avro)),
-    ("text", ValueEncoding::Format(RecordFormat::Text)),
-    ("protobuf", ValueEncoding::Format(RecordFormat::Protobuf)),
-    ("original", ValueEncoding::Original),
+/// `original` is no format, because it passes the bytes on.
+const SINK_FORMATS: Choice<Option<RecordFormat>> = Choice::of(&[
+    ("json", Some(RecordFormat::Json)),
+    ("avro", Some(RecordFormat::Avro)),
+    ("text", Some(RecordFormat::Text)),
+    ("protobuf", Some(RecordFormat::Protobuf)),
+    ("original", None),
 ]);
 
 const SINK_KEY_FORMATS: Choice<RecordFormat> = Choice::of(&[
@@ -79,19 +77,20 @@ pub enum HistoryChoice {
     Accept,
 }
 
-/// What a sink `INTO FILES` writes.
-#[derive(Clone, Copy)]
-pub enum FileFormat {
-    Json,
-    Csv,
-    Parquet,
+/// How a secret spells the key of an HMAC.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum SecretEncoding {
+    #[default]
+    Text,
+    Base64,
+    Hex,
 }
 
-/// What a sink `INTO HTTP` sends.
-#[derive(Clone, Copy)]
-pub enum HttpPayload {
-    Changes,
-    NewRows,
+impl SecretEncoding {
+    pub(crate) fn is_text(&self) -> bool {
+        *self == Self::Text
+    }
 }
 
 /// Declares each option as `CONSTANT: Type = type, "name" [or "alias"] [, default "text"];`. Its
@@ -103,17 +102,19 @@ macro_rules! options {
         $name:literal $(or $alias:literal)? $(, default $default:literal)?;
     )*) => {$(
         $(#[doc = $prose])+
-        pub const $constant: Declaration<$type> = Declaration {
+        pub const $constant: $crate::options::Declaration<$type> = $crate::options::Declaration {
             name: $name,
-            alias: first(&[$($alias)?]),
-            default: first(&[$($default)?]),
+            alias: $crate::options::declared::first(&[$($alias)?]),
+            default: $crate::options::declared::first(&[$($default)?]),
             prose: concat!($($prose),+).trim_ascii(),
             value_type: $value_type,
         };
     )*};
 }
 
-const fn first(texts: &[&'static str]) -> Option<&'static str> {
+pub(crate) use options;
+
+pub(crate) const fn first(texts: &[&'static str]) -> Option<&'static str> {
     texts.first().copied()
 }
 
@@ -237,7 +238,7 @@ options! {
     SINK_PARTITIONS: Number = Number(1..=10_000), "partitions";
     /// The format of the records' values. `original` passes them on as the source's topic has them.
     /// By default it follows the topics.
-    SINK_FORMAT: Choice<ValueEncoding> = SINK_FORMATS, "format";
+    SINK_FORMAT: Choice<Option<RecordFormat>> = SINK_FORMATS, "format";
     /// The subject of the registered schema in which the values are written, in the place of
     /// `format`.
     SINK_SCHEMA: Text = Text, "schema";
@@ -276,7 +277,7 @@ options! {
     SINK_ON_ERROR: Choice<bool> = SKIPS_ERRORS, "on_error", default "skip";
 }
 
-// Sources and sinks that have a connector. Each of these can be a `SECRET`.
+// What several kinds of sources and sinks with a connector have. Each of these can be a `SECRET`.
 options! {
     /// The address of the other system.
     URL: Text = Text, "url";
@@ -284,70 +285,12 @@ options! {
     USER: Text = Text, "user";
     /// The password of that user.
     PASSWORD: Text = Text, "password";
-    /// An API key of Elasticsearch in Base64, in place of a user and a password.
-    API_KEY: Text = Text, "api_key";
     /// How many tables are read at once. The connector reads 4 by default.
     CONNECTIONS: Text = Text, "connections";
-    /// An existing publication, which then chooses the tables, columns and rows.
-    PUBLICATION: Text = Text, "publication";
-    /// With `full`, the source sets `REPLICA IDENTITY FULL` on the tables that it takes, also on
-    /// later ones. By default it keeps their setting.
-    REPLICA_IDENTITY: Word<bool> = Word {
-        subject: "replica_identity",
-        words: &[("keep", false), ("full", true)],
-        ignores_case: false,
-    }, "replica_identity";
     /// The database that gets the rows.
     DATABASE: Text = Text, "database";
     /// The schema that gets the tables.
     SCHEMA: Text = Text, "schema";
-    /// With `keep`, the tables of a database's other schemas go into schemas of the same names. That
-    /// is the default in PostgreSQL, unless the sink has the option `schema`.
-    SCHEMAS: SettingWord = SettingWord(&["merge", "keep"]), "schemas";
-    /// With `skip`, the target's triggers and foreign keys do not act on the sink's rows. That is the
-    /// default if the sink's user may do it. Otherwise a table with a trigger needs `fire`.
-    TRIGGERS: SettingWord = SettingWord(&["fire", "skip"]), "triggers";
-    /// With `add`, the sink adds new columns also to tables that it has not created. By default it
-    /// stops such a table.
-    NEW_COLUMNS: SettingWord = SettingWord(&["stop", "add"]), "new_columns";
-    /// The location of Iceberg's warehouse.
-    WAREHOUSE: Text = Text, "warehouse";
-    /// The type of Iceberg's catalog.
-    CATALOG: Text = Text, "catalog";
-    /// The namespace that gets the tables. By default it is the schema of the sink's input.
-    NAMESPACE: Text = Text, "namespace";
-    /// The format of the files.
-    FILE_FORMAT: Word<FileFormat> = Word {
-        subject: "the format",
-        words: &[
-            ("json", FileFormat::Json),
-            ("csv", FileFormat::Csv),
-            ("parquet", FileFormat::Parquet),
-        ],
-        ignores_case: true,
-    }, "format", default "json";
-    /// The headers of each request, as in `'Name: value|Other: value'`.
-    HTTP_HEADERS: Text = Text, "headers";
-    /// Whether the requests have all changes, or each new row as an alert.
-    SEND: Word<HttpPayload> = Word {
-        subject: "send",
-        words: &[("changes", HttpPayload::Changes), ("new_rows", HttpPayload::NewRows)],
-        ignores_case: true,
-    }, "send", default "changes";
-    /// The project in Google Cloud.
-    PROJECT: Text = Text, "project";
     /// The credentials for Google Cloud, as JSON.
     CREDENTIALS: Text = Text, "credentials";
-    /// The private key of Snowflake's user.
-    PRIVATE_KEY: Text = Text, "private_key";
-    /// The role of Snowflake's user.
-    ROLE: Text = Text, "role";
-    /// The least time between two deliveries. For Iceberg and files, the default is a minute.
-    INTERVAL_MS: Milliseconds = Milliseconds, "interval_ms";
-    /// Whether a `numeric` stays exact, keeps at most 20 places, or becomes a `float8`.
-    DECIMALS: SettingWord = SettingWord(&["exact", "round", "number"]), "decimals";
-    /// Whether MySQL's zero dates and `-infinity` become NULL.
-    ZERO_DATES: SettingWord = SettingWord(&["keep", "null"]), "zero_dates";
-    /// The name of the table in the target. By default it is that of the sink's input.
-    TABLE: Text = Text, "table";
 }

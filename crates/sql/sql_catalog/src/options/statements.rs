@@ -1,24 +1,29 @@
 //! Which statement has which options, in the order in which its hint lists them.
 use super::{Declaration, declared, enumeration, invalid, repeated, values::Given, with_alias};
-use crate::engine::old_defaults::{REMOVED_LATE_AFTER, REMOVED_ON_CASCADE};
 use query::{
     Error, Result,
     definition::{CreateView, Kind},
 };
 
+/// An option of views and sinks up to release 0.5.0.
+pub(crate) const REMOVED_LATE_AFTER: &str = "late_after";
+/// An option of sinks up to release 0.5.0.
+pub(crate) const REMOVED_ON_CASCADE: &str = "on_cascade";
+
 pub struct Statement {
     kind: StatementKind,
     pub(super) own_options: &'static [&'static Declaration],
+    /// Those that it shares with similar statements. Their page has them only once.
+    shared_options: &'static [&'static Declaration],
 }
 
 /// It decides how names are compared, and the wording of refusals.
 #[derive(Clone, Copy, PartialEq)]
 enum StatementKind {
     Source,
-    DatabaseSource,
     View,
     KafkaSink,
-    ConnectorSink,
+    Connector,
 }
 
 macro_rules! statements {
@@ -28,6 +33,7 @@ macro_rules! statements {
             pub const $constant: Statement = Statement {
                 kind: StatementKind::$kind,
                 own_options: &[$(&declared::$option),+],
+                shared_options: &[],
             };
         )*
 
@@ -45,8 +51,6 @@ statements! {
         SOURCE_TOPIC, TOKEN, HMAC, PROOF_HEADER, SECRET_ENCODING, NEW_FIELDS, MAX_BODY_BYTES,
         IDLE_TIMEOUT, MAX_AHEAD, CLOCK, TIMESTAMP_UNIT, SOURCE_ON_ERROR,
     ];
-    POSTGRES_SOURCE: DatabaseSource = [URL, USER, PASSWORD, CONNECTIONS, PUBLICATION, REPLICA_IDENTITY];
-    MYSQL_SOURCE: DatabaseSource = [URL, USER, PASSWORD, CONNECTIONS];
     /// A materialized view, or the table of `CREATE TABLE ... AS`.
     VIEW: View = [
         VIEW_TOPIC, VIEW_WORKERS, REPLICAS, VIEW_FORMAT, VIEW_KEY_FORMAT, VIEW_VALUE_FORMAT,
@@ -65,25 +69,7 @@ statements! {
         SINK_PARTITIONS, REPLICAS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
         CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS,
     ];
-    JDBC_SINK: ConnectorSink = [URL, USER, PASSWORD, SCHEMA, SCHEMAS, TRIGGERS, NEW_COLUMNS];
-    ICEBERG_SINK: ConnectorSink = [WAREHOUSE, URL, CATALOG, NAMESPACE];
-    FILES_SINK: ConnectorSink = [URL, FILE_FORMAT];
-    HTTP_SINK: ConnectorSink = [URL, HTTP_HEADERS, SEND];
-    /// A sink into Elasticsearch or OpenSearch.
-    SEARCH_SINK: ConnectorSink = [URL, USER, PASSWORD, API_KEY];
-    MONGODB_SINK: ConnectorSink = [URL, DATABASE];
-    FIRESTORE_SINK: ConnectorSink = [PROJECT, URL, CREDENTIALS];
-    FIREBASE_SINK: ConnectorSink = [URL, CREDENTIALS];
-    SNOWFLAKE_SINK: ConnectorSink = [URL, USER, PRIVATE_KEY, DATABASE, SCHEMA, ROLE];
 }
-
-/// Every sink with a connector has these after its own.
-pub(super) const DELIVERY_OPTIONS: &[&Declaration] = &[
-    &declared::INTERVAL_MS,
-    &declared::DECIMALS,
-    &declared::ZERO_DATES,
-    &declared::TABLE,
-];
 
 /// Returns the options of a view or a sink in their [stored spelling](Statement::stored_spelling).
 pub fn stored_options(create: &CreateView) -> Result<Vec<(String, String)>> {
@@ -95,12 +81,20 @@ pub fn stored_options(create: &CreateView) -> Result<Vec<(String, String)>> {
 }
 
 impl Statement {
+    /// Returns the statement of a source or a sink that has a connector.
+    pub(crate) const fn of_connector(
+        own_options: &'static [&'static Declaration],
+        shared_options: &'static [&'static Declaration],
+    ) -> Self {
+        Self {
+            kind: StatementKind::Connector,
+            own_options,
+            shared_options,
+        }
+    }
+
     pub fn options(&self) -> impl Iterator<Item = &'static Declaration> {
-        let shared = match self.kind {
-            StatementKind::ConnectorSink => DELIVERY_OPTIONS,
-            _ => &[],
-        };
-        self.own_options.iter().chain(shared).copied()
+        self.own_options.iter().chain(self.shared_options).copied()
     }
 
     /// Returns the option with this name or alias.
@@ -145,7 +139,7 @@ impl Statement {
                 format!("there is no option {name}"),
                 format!("A sink INTO KAFKA has {}.", enumeration(&names, "and")),
             ),
-            StatementKind::DatabaseSource | StatementKind::ConnectorSink => (
+            StatementKind::Connector => (
                 format!("there is no option {name}"),
                 format!(
                     "Use {}, or a setting of the connector in double quotes.",

@@ -1,8 +1,12 @@
 mod pages;
 
 use super::{
-    statements::{ALL, KAFKA_SINK, KAFKA_SOURCE, MYSQL_SOURCE, VIEW, WEBHOOK_SOURCE},
+    statements::{ALL, KAFKA_SINK, KAFKA_SOURCE, VIEW, WEBHOOK_SOURCE},
     *,
+};
+use crate::kinds::{
+    sink::target::STATEMENTS,
+    source::{mysql, postgres},
 };
 use std::collections::BTreeSet;
 
@@ -71,24 +75,8 @@ fn a_source_reads_both_spellings_alike() {
 }
 
 #[test]
-fn the_options_of_connectors_have_their_own_refusals() {
-    #[rustfmt::skip]
-    let cases = [
-        (declared::FILE_FORMAT.parse("ORC").err(), "the format is orc, and must be json, csv or parquet"),
-        (declared::REPLICA_IDENTITY.parse("FULL").err(), "replica_identity is FULL, and must be keep or full"),
-        (declared::ZERO_DATES.parse("X").err(), "zero_dates is x, and must be one of keep, null"),
-        (declared::INTERVAL_MS.parse("-1").err(), "interval_ms is -1, and must be a number of milliseconds"),
-        (Some(MYSQL_SOURCE.unknown("publication")), "there is no option publication; \
-            Use url, user, password, connections, or a setting of the connector in double quotes."),
-    ];
-    for (error, expected) in cases {
-        assert_eq!(outcome(Err(error.expect(expected))), expected);
-    }
-}
-
-#[test]
 fn each_default_fits_its_type_and_no_statement_has_a_name_twice() {
-    for (_, statement) in ALL {
+    for (_, statement) in all_statements() {
         let mut names = BTreeSet::new();
         for option in statement.options() {
             for name in [option.name].into_iter().chain(option.alias) {
@@ -101,6 +89,21 @@ fn each_default_fits_its_type_and_no_statement_has_a_name_twice() {
             assert!(option.prose.ends_with('.'), "{}", option.name);
         }
     }
+}
+
+/// Returns each list of options, with the name by which a page asks for it.
+fn all_statements() -> Vec<(String, &'static Statement)> {
+    let mut all = vec![
+        ("POSTGRES_SOURCE".to_owned(), &postgres::OPTIONS),
+        ("MYSQL_SOURCE".to_owned(), &mysql::OPTIONS),
+    ];
+    for (name, statement) in ALL {
+        all.push(((*name).to_owned(), statement));
+    }
+    for (module, statement) in STATEMENTS {
+        all.push((format!("{}_SINK", module.to_uppercase()), statement));
+    }
+    all
 }
 
 fn pairs(with: &str) -> impl Iterator<Item = (String, String)> {

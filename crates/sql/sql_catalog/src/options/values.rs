@@ -1,8 +1,8 @@
 //! The types of options: how each reads a value, how it refuses one, and how the manual
 //! describes it.
-use super::{enumeration, invalid, with_alias};
-use crate::catalog::source::SourceStart;
+use super::{invalid, with_alias};
 use query::{Error, Result, Type, Value, Zone, definition::OptionValue};
+use row_formats::source::SourceStart;
 use std::ops::RangeInclusive;
 
 /// The value of an option that sets no limit.
@@ -305,60 +305,6 @@ impl<T: Copy> ValueType for Choice<T> {
             _ => format!("`{word}`"),
         });
         Vec::from_iter(words).join(", ")
-    }
-}
-
-/// One of some words, for a connector. It differs from [`Choice`] in its refusal.
-pub struct Word<T: 'static> {
-    /// What the refusal calls the option.
-    pub(super) subject: &'static str,
-    pub(super) words: &'static [(&'static str, T)],
-    pub(super) ignores_case: bool,
-}
-
-impl<T: Copy> ValueType for Word<T> {
-    type Value = T;
-
-    fn read(&self, given: Given<'_>) -> Result<T> {
-        let text = if self.ignores_case {
-            given.value.to_lowercase()
-        } else {
-            given.value.to_owned()
-        };
-        if let Some((_, value)) = self.words.iter().find(|(word, _)| *word == text) {
-            return Ok(*value);
-        }
-
-        let words = Vec::from_iter(self.words.iter().map(|(word, _)| *word));
-        let (subject, words) = (self.subject, enumeration(&words, "or"));
-        Err(invalid(format!("{subject} is {text}, and must be {words}")))
-    }
-
-    fn describe(&self) -> String {
-        Vec::from_iter(self.words.iter().map(|(word, _)| format!("`{word}`"))).join(", ")
-    }
-}
-
-/// One of some words, which a connector gets as a setting, in lower case.
-pub struct SettingWord(pub(super) &'static [&'static str]);
-
-impl ValueType for SettingWord {
-    type Value = String;
-
-    fn read(&self, Given { name, value, .. }: Given<'_>) -> Result<String> {
-        let word = value.to_lowercase();
-        if self.0.contains(&word.as_str()) {
-            return Ok(word);
-        }
-
-        let words = self.0.join(", ");
-        Err(invalid(format!(
-            "{name} is {word}, and must be one of {words}"
-        )))
-    }
-
-    fn describe(&self) -> String {
-        format!("`{}`", self.0.join("`, `"))
     }
 }
 

@@ -29,6 +29,7 @@ pub fn plain_options(create: &CreateSink) -> Result<Vec<(String, String)>> {
 pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions> {
     let given = Options::of_view(&statements::KAFKA_SINK, with)?;
     let format = given.get(&declared::SINK_FORMAT)?;
+    let format = format.map(|it| it.map_or(ValueEncoding::Original, ValueEncoding::Format));
     let sink = SinkOptions {
         envelope: given.get(&declared::SINK_ENVELOPE)?,
         encoding: format.unwrap_or(ValueEncoding::Format(RecordFormat::Json)),

@@ -47,6 +47,17 @@ pub fn options_clause(object: &str, options: &[(String, OptionValue)]) -> String
     }
 }
 
+/// Returns a warning for each option that has a password as plain text.
+pub fn plain_secrets(given: &[(String, OptionValue)]) -> impl Iterator<Item = String> {
+    given.iter().filter_map(move |(name, value)| match value {
+        OptionValue::Plain(text) if has_plain_secret(name, text) => Some(format!(
+            "the command topic keeps the secret in {name} as plain text; \
+             to store only a reference, write SECRET 'env:NAME'"
+        )),
+        _ => None,
+    })
+}
+
 /// Returns the reference that stands for a value, if that may be a secret.
 pub fn placeholder(object: &str, name: &str, value: &str) -> Option<String> {
     let is_secret = has_plain_secret(name, value) || value.contains(Password::HIDDEN);

@@ -10,7 +10,7 @@ use host::random_seed;
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use serde_json::{Value, json};
-use sql_catalog::catalog::{connectors::ManagedConnector, replica::has_secret_url};
+use sql_catalog::{catalog::connectors::ManagedConnector, kinds::sink::jdbc::Jdbc};
 use sql_runtime::connect_worker::{Worker, has_settings, is_outdated_worker};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -72,7 +72,7 @@ impl ConnectorClient<'_> {
         let mut warnings = Vec::new();
         if self.connector.delivers_tables() {
             settings.insert(table_sink::TARGETS.to_owned(), json!(targets).to_string());
-            if targets != tables && has_secret_url(&settings) {
+            if targets != tables && self.connector.jdbc().is_some_and(Jdbc::has_secret_url) {
                 let merged = json!(tables).to_string();
                 settings.insert(table_sink::MERGED_TARGETS.to_owned(), merged);
             }
@@ -375,8 +375,9 @@ impl ConnectorClient<'_> {
         let (status, found) = self.send(Method::GET, &self.path("/config"), None).await?;
         if self.connector.is_source() {
             // Its other settings may be tuned in Connect. Connect hides what looks like a secret.
+            let settings = self.connector.settings();
             let differs = |key: &str| {
-                let wanted = self.connector.settings.get(key).map(String::as_str);
+                let wanted = settings.get(key).map(String::as_str);
                 let value = found[key].as_str();
                 value != wanted && !value.is_some_and(|it| it.contains("[hidden]"))
             };
@@ -393,7 +394,7 @@ impl ConnectorClient<'_> {
     }
 
     fn settings(&self) -> Settings {
-        let mut settings = self.connector.settings.clone();
+        let mut settings = self.connector.settings();
         settings.insert("name".to_owned(), self.connector.connector_name());
         settings.insert(managed::ID.to_owned(), self.connector.id_text());
         settings.insert(managed::NAME.to_owned(), self.connector.full_name());

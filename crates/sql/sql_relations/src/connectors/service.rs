@@ -8,7 +8,7 @@ use client::{
     Producer,
     producer::{Config, Record},
 };
-use connect_api::table_sink::{SCHEMAS, name_in_schemas};
+use connect_api::table_sink::name_in_schemas;
 use query::{Error, Result, SqlState};
 use sql_catalog::catalog::{
     connectors::{ManagedConnector, Role},
@@ -162,7 +162,7 @@ impl ManagedConnectors {
     /// Returns the names under which a sink's target gets some tables. Behind a secret URL, its
     /// worker may still find a target that merges schemas.
     pub async fn names_in_target(&self, sink: &ManagedConnector, tables: &[&str]) -> Vec<String> {
-        let keeps_schemas = sink.settings.get(SCHEMAS).is_some_and(|it| it == "keep");
+        let keeps_schemas = sink.jdbc().is_some_and(|it| it.keeps_schemas());
         let (Role::SchemaSink { input, .. }, true) = (&sink.role, keeps_schemas) else {
             return tables.iter().map(|it| (*it).to_owned()).collect();
         };

@@ -5,17 +5,11 @@ use sql_catalog::catalog::{
     connectors::{ManagedConnector, Role},
     relation::Relation,
 };
-use sql_relations::connectors::{
-    choice_changes::{Exception, exposure_warning, leaves_out, names_in_sql, restricted_tables},
-    sink_settings::feeds_source,
-    source_settings::choice_of,
+use sql_relations::connectors::choice_changes::{
+    Exception, exposure_warning, leaves_out, names_in_sql, restricted_tables,
 };
 use std::collections::BTreeSet;
-use table::source::{
-    CHOICE_SETTING,
-    choice::{Choice, TableName},
-    choice_to_setting,
-};
+use table::source::choice::{Choice, TableName};
 
 /// Returns the warnings for giving the source `old` the settings of `new`. It fails if the source
 /// would then capture its own copy.
@@ -26,25 +20,24 @@ pub fn choice_warnings(
 ) -> Result<Vec<String>> {
     refuse_loop(scope, old, new)?;
 
-    let earlier = choice_of(old)?;
-    let choice = choice_of(new)?;
+    let earlier = &old.source().choice;
+    let choice = &new.source().choice;
 
     // What was renamed has stayed out, so SQL does not have it under its new name either.
-    let mut successors = Exception::only_in(&choice, &earlier);
+    let mut successors = Exception::only_in(choice, earlier);
     successors.retain(|it| !is_copied(scope, old, *it));
     let is_renamed = |exception: Exception<'_>| {
         let found = successors
             .iter()
             .position(|it| exception.may_have_become(*it))
-            .filter(|_| is_gone(scope, new, &choice, exception));
+            .filter(|_| is_gone(scope, new, choice, exception));
         found.map(|it| successors.remove(it)).is_some()
     };
-    let mut warnings = Vec::from_iter(exposure_warning(&old.name, &earlier, &choice, is_renamed));
+    let mut warnings = Vec::from_iter(exposure_warning(&old.name, earlier, choice, is_renamed));
 
-    for name in restricted_tables(&choice) {
+    for name in restricted_tables(choice) {
         if let Some(table) = relation_of(scope, old, name) {
-            let is_lost =
-                |it: &str| leaves_out(&choice, name, it) && !leaves_out(&earlier, name, it);
+            let is_lost = |it: &str| leaves_out(choice, name, it) && !leaves_out(earlier, name, it);
             warnings.extend(reader_warnings(scope, table, is_lost)?);
         }
     }
@@ -55,8 +48,9 @@ pub fn choice_warnings(
 fn refuse_loop(scope: &Scope<'_>, old: &ManagedConnector, new: &ManagedConnector) -> Result<()> {
     let is_fed = scope.objects().sinks().any(|sink| {
         matches!(&sink.role, Role::SchemaSink { input, .. } if *input == new.schema)
-            && feeds_source(&sink.settings, &new.settings)
-            && !feeds_source(&sink.settings, &old.settings)
+            && sink
+                .jdbc()
+                .is_some_and(|it| it.feeds(new.source()) && !it.feeds(old.source()))
     });
     if !is_fed {
         return Ok(());
@@ -70,14 +64,11 @@ fn refuse_loop(scope: &Scope<'_>, old: &ManagedConnector, new: &ManagedConnector
         .with_hint("Drop that sink first, or leave its schema out."))
 }
 
-/// Returns a source with another choice in its settings.
+/// Returns a source with another choice.
 pub(crate) fn with_choice(source: &ManagedConnector, choice: &Choice) -> ManagedConnector {
-    let mut changed = source.clone();
-    changed.settings.remove(CHOICE_SETTING);
-    changed
-        .settings
-        .extend(choice_to_setting(choice).map(|it| (CHOICE_SETTING.to_owned(), it)));
-    changed
+    let mut changed = source.source().clone();
+    changed.choice.clone_from(choice);
+    source.with_source(changed)
 }
 
 fn relation_of<'a>(
@@ -85,7 +76,7 @@ fn relation_of<'a>(
     source: &ManagedConnector,
     table: &TableName,
 ) -> Option<&'a Relation> {
-    let names = names_in_sql(table, source.system == "postgres");
+    let names = names_in_sql(table, source.source().is_postgres());
     let objects = scope.objects();
     names
         .iter()

@@ -10,13 +10,10 @@ use sql_catalog::catalog::{
     connectors::{ConnectorChange, ManagedConnector, Role},
     waiting_sinks::waiting_reason,
 };
-use sql_relations::connectors::{
-    connect::{ConnectorClient, ManagedStatus, TargetState},
-    source_settings::choice_of,
-};
+use sql_relations::connectors::connect::{ConnectorClient, ManagedStatus, TargetState};
 use sql_runtime::rights::roles::role_of;
 use std::{collections::BTreeSet, sync::Arc};
-use table::source::{FlushScope, REVISION_SETTING};
+use table::source::FlushScope;
 use web::Operation;
 
 type Rows = Vec<Vec<String>>;
@@ -108,7 +105,7 @@ pub(super) fn update_replaced(client: &Client, changes: &[ConnectorChange]) -> R
     for change in changes {
         if let (Some(old), Some(new)) = (&change.before, &change.after)
             && (!new.delivers_tables() || new.sends_alerts())
-            && new.settings != old.settings
+            && new.settings() != old.settings()
         {
             update(client, new).inspect_err(|_| {
                 client.warn(format!(
@@ -188,7 +185,7 @@ pub(super) fn sinks(scope: &Scope<'_>) -> Result<Rows> {
         rows.push(vec![
             sink.full_name(),
             input,
-            sink.system.clone(),
+            sink.system().to_owned(),
             state,
             sink.privileges
                 .owner()
@@ -215,7 +212,7 @@ pub(super) fn database_sources(scope: &Scope<'_>) -> Result<Rows> {
         if may_see(scope, source)? {
             rows.push(vec![
                 source.full_name(),
-                source.system.clone(),
+                source.system().to_owned(),
                 format!("{}-*", source.schema),
                 "json".to_owned(),
                 "upsert".to_owned(),
@@ -542,10 +539,8 @@ pub fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
         .cloned();
     let scope = FlushScope {
         tables: BTreeSet::new(),
-        revision: latest
-            .as_ref()
-            .and_then(|it| it.settings.get(REVISION_SETTING).cloned()),
-        choice: latest.map(|it| choice_of(&it)).transpose()?,
+        revision: latest.as_ref().and_then(|it| it.source().revision.clone()),
+        choice: latest.map(|it| it.source().choice.clone()),
     };
     flush_scope(client, source, &scope)
 }

@@ -218,7 +218,7 @@ fn connector_entry(
         kind: connector.noun(),
         name: name.to_string(),
         owner: owner(&connector.privileges),
-        system: Some(connector.system.clone()),
+        system: Some(connector.system().to_owned()),
         connector: Some(ConnectorEntry {
             name: connector.connector_name(),
             group: format!("connect-{}", connector.connector_name()),

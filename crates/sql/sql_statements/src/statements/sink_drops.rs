@@ -8,6 +8,7 @@ use sql_catalog::{
         objects::Objects,
     },
     engine::object_changes::Edit,
+    kinds::sink::Sink,
 };
 use sql_runtime::cluster::brokers::{NOT_READY, pause};
 use std::time::Duration;
@@ -91,7 +92,7 @@ fn await_delivery(client: &Client, sink: &ManagedConnector, view: &Definition) -
     }
 
     let written = control.wait(Box::pin(views.written_events(view)))??;
-    let timeout = DELIVERY_TIMEOUT + commit_interval(sink);
+    let timeout = DELIVERY_TIMEOUT + sink.sink().map(Sink::commit_interval).unwrap_or_default();
     let began = Instant::now();
     while !control.wait(Box::pin(views.has_delivered(view, &written)))?? {
         let state = status(client, sink)?.state;
@@ -102,19 +103,6 @@ fn await_delivery(client: &Client, sink: &ManagedConnector, view: &Definition) -
         control.wait(pause(began))?;
     }
     Ok(())
-}
-
-/// A lake and a folder get their events only once in an interval.
-fn commit_interval(sink: &ManagedConnector) -> Duration {
-    const SETTINGS: [&str; 2] = [
-        "iceberg.control.commit.interval-ms",
-        "rotate.schedule.interval.ms",
-    ];
-
-    let interval_ms = SETTINGS
-        .iter()
-        .find_map(|key| sink.settings.get(*key)?.parse().ok());
-    Duration::from_millis(interval_ms.unwrap_or(0))
 }
 
 fn undelivered(sink: &ManagedConnector, state: &str) -> Error {

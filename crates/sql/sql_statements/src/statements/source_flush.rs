@@ -12,10 +12,7 @@ use sql_catalog::catalog::{
 };
 use sql_relations::connectors::source_state::Rebuild;
 use std::{collections::BTreeSet, time::Duration};
-use table::{
-    TableId,
-    source::{CHOICE_SETTING, FlushScope},
-};
+use table::{TableId, source::FlushScope};
 use tokio::time::sleep;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -29,7 +26,7 @@ pub(super) fn await_created(client: &Client, changes: &[ConnectorChange]) -> Res
 
         // People pause a source while they move its database, and it stays paused.
         if let Some(old) = &change.before
-            && old.settings.get(CHOICE_SETTING) == source.settings.get(CHOICE_SETTING)
+            && old.source().choice == source.source().choice
             && connectors::status(client, source)
                 .is_ok_and(|it| matches!(it.state.as_str(), "paused" | "stopped"))
         {
@@ -86,7 +83,7 @@ pub(super) fn await_dropped(
             continue;
         };
 
-        if source.system.eq_ignore_ascii_case("postgres") {
+        if source.source().is_postgres() {
             let name = table::source::slot_name(&source.schema, source.id);
             client.warn(format!(
                 "PostgreSQL may still keep its log for the source; there, run: DROP PUBLICATION \

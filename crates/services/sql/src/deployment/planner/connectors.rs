@@ -15,21 +15,20 @@ use query::{
     quote_identifier,
 };
 use serde_json::Value;
-use sql_catalog::catalog::{
-    connectors::{ManagedConnector, Role},
-    deployments::Removal,
-    replica::{JDBC, MERGE_SCHEMAS, have_same_options, needs_merge_option},
+use sql_catalog::{
+    catalog::{
+        connectors::{ManagedConnector, Role},
+        deployments::Removal,
+    },
+    kinds::{sink::Sink, source::DatabaseSource},
 };
-use sql_relations::connectors::{
-    clause::source_clause, sink_settings::sink_settings, source_settings::source_settings,
-};
+use sql_relations::connectors::clause::source_clause;
 use sql_runtime::{connect_worker::has_settings, rights::credentials::are_checked_by_connect};
 use sql_statements::statements::{
     choice_warnings::choice_warnings,
     connectors::{require_creator, require_operator, require_owner, status},
     editor::Editor,
 };
-use table::source::REVISION_SETTING;
 use web::Operation;
 
 impl Planner<'_> {
@@ -52,16 +51,11 @@ impl Planner<'_> {
         };
         require_owner(&self.scope()?, &old)?;
 
-        let mut settings = source_settings(create, old.id)?;
-        if let Some(revision) = old.settings.get(REVISION_SETTING) {
-            settings.insert(REVISION_SETTING.to_owned(), revision.clone());
-        }
-        if settings != old.settings {
-            let new = ManagedConnector {
-                settings,
-                clause: source_clause(create),
-                ..ManagedConnector::clone(&old)
-            };
+        let mut source = DatabaseSource::read(create)?;
+        source.revision.clone_from(&old.source().revision);
+        let mut new = old.with_source(source);
+        if new.settings() != old.settings() {
+            new.clause = source_clause(create);
             let warnings = choice_warnings(&self.scope()?, &old, &new)?;
             for warning in warnings {
                 self.plan.report.warn(warning);
@@ -120,8 +114,8 @@ impl Planner<'_> {
         let old_view = self.engine.objects().find_sink_view(&name, &[]).cloned();
         if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
             require_owner(&self.scope()?, &old)?;
-            let has_same_target = have_same_options(&new.connector.settings, &old.settings)
-                && old.target() == new.connector.target();
+            let has_same_target =
+                new.connector.has_options_of(&old) && old.target() == new.connector.target();
             match &old_view {
                 Some(view) if has_same_target && self.is_unchanged(view, &new.view.query)? => {
                     self.finish_swap(view, &label);
@@ -213,19 +207,21 @@ impl Planner<'_> {
     }
 
     fn is_same_sink(&self, old: &ManagedConnector, create: &CreateSink) -> Result<bool> {
+        let has_same_options = |new: &Sink| old.sink().is_some_and(|it| new.has_options_of(it));
+
         Ok(match (&create.input, &old.role) {
             (SinkInput::Schema(schema), Role::SchemaSink { input, except }) => {
-                let (settings, table) = sink_settings(create, schema)?;
+                let (sink, table) = Sink::of_tables(create, schema)?;
                 schema == input
                     && *except == create.except_tables.iter().cloned().collect()
                     && table.is_none()
-                    && have_same_options(&settings, &old.settings)
+                    && has_same_options(&sink)
             }
             (SinkInput::Relation(name), Role::RelationSink { input, target }) => {
                 let view = self.scope()?.visible(name)?;
-                let (settings, table) = sink_settings(create, &view.schema)?;
+                let (sink, table) = Sink::of_tables(create, &view.schema)?;
                 view.id == *input
-                    && have_same_options(&settings, &old.settings)
+                    && has_same_options(&sink)
                     && table.unwrap_or(view.name) == *target
             }
             _ => false,
@@ -299,14 +295,12 @@ impl Planner<'_> {
 
 /// A file that leaves the option out must not move a sink's tables into other schemas.
 fn keep_merged_schemas(old: &ManagedConnector, create: &mut CreateSink) {
-    let is_affected = old.system == JDBC
-        && create.system == JDBC
-        && matches!(old.role, Role::SchemaSink { .. })
-        && matches!(create.input, SinkInput::Schema(_))
-        && needs_merge_option(&old.settings);
+    let is_affected = old.needs_merge_option()
+        && create.system == old.system()
+        && matches!(create.input, SinkInput::Schema(_));
 
     if is_affected && create.options.iter().all(|(name, _)| name != "schemas") {
-        let value = OptionValue::Plain(MERGE_SCHEMAS.to_owned());
+        let value = OptionValue::Plain("merge".to_owned());
         create.options.push(("schemas".to_owned(), value));
     }
 }

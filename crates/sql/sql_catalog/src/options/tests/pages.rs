@@ -1,11 +1,9 @@
 //! Writes the generated parts of the pages in `docs/reference/sql`, and checks that they are fresh.
 //!
 //! A part stands between a line `<!-- begin: cargo xtask docs, NAME -->` and the line [`END`]. Its
-//! name is `syntax`, `index`, or that of a list of options in `statements`.
-use crate::options::{
-    Declaration,
-    statements::{ALL, DELIVERY_OPTIONS},
-};
+//! name is `syntax`, `index`, or that of a list of options.
+use super::all_statements;
+use crate::{kinds::sink::DELIVERY_OPTIONS, options::Declaration};
 use postgres_wire::syntax::STATEMENTS;
 use std::{collections::BTreeSet, env, fs, path::Path};
 
@@ -37,8 +35,9 @@ fn the_pages_of_statements_are_fresh() {
         }
     }
 
-    for name in ALL.iter().map(|(name, _)| *name).chain([DELIVERY]) {
-        assert!(shown.contains(name), "no page has {BEGIN}{name}");
+    let lists = all_statements().into_iter().map(|(name, _)| name);
+    for name in lists.chain([DELIVERY.to_owned()]) {
+        assert!(shown.contains(&name), "no page has {BEGIN}{name}");
     }
 }
 
@@ -88,7 +87,7 @@ fn syntax(page: &str) -> String {
 }
 
 fn option_table(list: &str) -> String {
-    let options = match ALL.iter().find(|(name, _)| *name == list) {
+    let options = match all_statements().into_iter().find(|(name, _)| name == list) {
         Some((_, statement)) => statement.own_options,
         None if list == DELIVERY => DELIVERY_OPTIONS,
         None => panic!("there is no list of options {list}"),

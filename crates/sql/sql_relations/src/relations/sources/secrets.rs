@@ -5,8 +5,7 @@
 use base64::{Engine, prelude::BASE64_STANDARD_NO_PAD};
 use client::{Properties, TopicPattern};
 use sql_catalog::{
-    catalog::source::{Proof, SecretEncoding},
-    engine::find_setting,
+    catalog::source::Proof, engine::find_setting, options::declared::SecretEncoding,
 };
 use sql_runtime::context::environment::Environment;
 use std::{fs, io, path::Path};

@@ -1,35 +1,32 @@
 //! Creates, hands over and drops sinks, and sources that follow a database.
 use super::{Editor, denied, unsupported};
 use crate::statements::connectors::{reach, require_owner};
-use connect_api::config_def::Settings;
 use host::random_seed;
 use postgres_wire::codes;
 use query::{
-    Error, Result, SqlState,
+    Error, Result, SqlState, Type,
     definition::{
-        Alteration, CreateDatabaseSource, CreateSink, DatabaseSystem, Existing, Kind, Name,
-        SinkInput, TEMPORARY,
+        Alteration, CreateDatabaseSource, CreateSink, Existing, Kind, Name, SinkInput, TEMPORARY,
     },
 };
 use sql_catalog::{
     catalog::{
-        connectors::{ManagedConnector, Role},
+        connectors::{ManagedConnector, Role, sink_connector_name},
         objects::Privileges,
         relation::Relation,
-        replica::{JDBC, add_default_schemas, add_default_triggers, has_secret_url},
         sink::KAFKA,
         waiting_sinks::InputWait,
     },
     engine::object_changes::missing_schema,
+    kinds::{
+        ConnectorConfig,
+        sink::{Sink, jdbc::Jdbc, target::Target},
+        source::DatabaseSource,
+    },
 };
-use sql_relations::connectors::{
-    clause::{options_clause, source_clause},
-    options::plain_secrets,
-    sink_settings::{decimals_warning, feeds_source, share_place, sink_settings},
-    source_settings::source_settings,
-};
+use sql_relations::connectors::clause::{options_clause, plain_secrets, source_clause};
 use sql_runtime::rights::credentials::are_checked_by_connect;
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use web::Operation;
 
 impl Editor<'_> {
@@ -50,18 +47,12 @@ impl Editor<'_> {
         }
 
         self.warnings.extend(plain_secrets(&create.options));
-        let id = random_seed();
-        let system = match create.system {
-            DatabaseSystem::Postgres => "postgres",
-            DatabaseSystem::Mysql => "mysql",
-        };
         let source = ManagedConnector {
-            id,
+            id: random_seed(),
             schema: name.clone(),
             name: name.clone(),
-            system: system.to_owned(),
             privileges: Privileges::clone(&self.objects.schemas[name]),
-            settings: source_settings(create, id)?,
+            config: ConnectorConfig::Source(DatabaseSource::read(create)?),
             role: Role::Source,
             clause: source_clause(create),
             wait: None,
@@ -90,7 +81,7 @@ impl Editor<'_> {
                 return exists_already(&sink, create.existing);
             }
             if sink.own_view().is_none()
-                || sink.system != create.system
+                || sink.system() != create.system
                 || matches!(create.input, SinkInput::Schema(_))
             {
                 return Err(unsupported(
@@ -116,12 +107,12 @@ impl Editor<'_> {
             return self.put_query_sink(create, None);
         }
 
-        let (mut settings, role) = match &create.input {
+        let (config, role) = match &create.input {
             SinkInput::Relation(name) => {
                 let view = self.deliverable(name)?;
-                let (settings, table) = sink_settings(create, &view.schema)?;
+                let (sink, table) = Sink::of_tables(create, &view.schema)?;
                 (
-                    settings,
+                    sink,
                     Role::RelationSink {
                         input: view.id,
                         target: table.unwrap_or(view.name),
@@ -131,31 +122,19 @@ impl Editor<'_> {
             SinkInput::Query { .. } => unreachable!("a query needs a view"),
             SinkInput::Schema(input) => {
                 self.require_lasting_schema(input)?;
-                let (mut settings, None) = sink_settings(create, input)? else {
+                let (mut sink, None) = Sink::of_tables(create, input)? else {
                     return Err(unsupported(
                         "a sink of a schema has no option table, because each table keeps its name",
                     ));
                 };
 
-                let source = self.objects.database_source(input);
-                let is_captured =
-                    |sink: &Settings| source.is_some_and(|it| feeds_source(sink, &it.settings));
-                if create.system == JDBC && self.may_keep_schemas_unasked(&settings)? {
-                    add_default_schemas(&mut settings, is_captured);
-                }
-                if is_captured(&settings) {
-                    return Err(unsupported(
-                        "the source would capture this sink's tables, without end",
-                    )
-                    .with_hint(
-                        "Choose another database. Or leave out schemas = 'keep', and let the source \
-                         name its tables or other schemas with FOR TABLES.",
-                    ));
+                if let Target::Jdbc(jdbc) = &mut sink.target {
+                    self.choose_schemas(jdbc, input)?;
                 }
                 self.warn_of_undeliverable(input);
                 self.warn_of_unknown_exceptions(input, &create.except_tables);
                 (
-                    settings,
+                    sink,
                     Role::SchemaSink {
                         input: input.clone(),
                         except: create.except_tables.iter().cloned().collect(),
@@ -164,12 +143,8 @@ impl Editor<'_> {
             }
         };
 
-        if create.system == JDBC {
-            add_default_triggers(&mut settings);
-        }
-
         self.warnings.extend(plain_secrets(&create.options));
-        let mut sink = self.new_sink(create, settings, role);
+        let mut sink = self.new_sink(create, config, role);
         if let SinkInput::Relation(name) = &create.input {
             sink.wait = Some(InputWait {
                 written_name: Some(name.name.clone()),
@@ -179,10 +154,27 @@ impl Editor<'_> {
         self.add_connector(sink)
     }
 
+    /// Gives the sink of a schema its default, and fails if that schema's source would capture it.
+    fn choose_schemas(&self, sink: &mut Jdbc, input: &str) -> Result<()> {
+        let source = self.objects.database_source(input).map(|it| it.source());
+        if self.may_keep_schemas_unasked(sink)? {
+            sink.add_default_schemas(source);
+        }
+
+        if source.is_some_and(|it| sink.feeds(it)) {
+            let message = "the source would capture this sink's tables, without end";
+            return Err(unsupported(message).with_hint(
+                "Choose another database. Or leave out schemas = 'keep', and let the source name \
+                 its tables or other schemas with FOR TABLES.",
+            ));
+        }
+        Ok(())
+    }
+
     /// Release 0.5.0 keeps schemas whatever the target is, and so would stop a sink into SQLite
     /// after a rollback. Until the upgrade is confirmed, the target must be known for that default.
-    fn may_keep_schemas_unasked(&self, settings: &Settings) -> Result<bool> {
-        if !has_secret_url(settings) {
+    fn may_keep_schemas_unasked(&self, sink: &Jdbc) -> Result<bool> {
+        if !sink.has_secret_url() {
             return Ok(true);
         }
 
@@ -195,33 +187,44 @@ impl Editor<'_> {
     pub(super) fn new_sink(
         &self,
         create: &CreateSink,
-        settings: Settings,
+        config: Sink,
         role: Role,
     ) -> ManagedConnector {
-        let mut sink = ManagedConnector {
-            id: random_seed(),
-            schema: self.schema_for(&create.name),
-            name: create.name.name.clone(),
-            system: create.system.clone(),
-            clause: options_clause(&create.name.name, &create.options),
-            privileges: self.roles.new_privileges(),
-            settings,
-            role,
-            wait: None,
-        };
-        sink.privileges.prefix = self
-            .objects
-            .schemas
-            .get(&sink.schema)
-            .and_then(|it| it.prefix.clone());
-        let prefix = sink.connector_name();
+        let schema = self.schema_for(&create.name);
+        let name = &create.name.name;
+        let mut privileges = self.roles.new_privileges();
+        privileges.prefix = self.prefix_of(&schema);
         self.roles.give_to_team(
             self.scope.engine(),
-            &mut sink.privileges,
-            &prefix,
+            &mut privileges,
+            &self.new_connector_name(create),
             &<_>::default(),
         );
-        sink
+
+        ManagedConnector {
+            id: random_seed(),
+            schema,
+            name: name.clone(),
+            privileges,
+            config: ConnectorConfig::Sink(config),
+            role,
+            clause: options_clause(name, &create.options),
+            wait: None,
+        }
+    }
+
+    /// Returns the name that a new sink has in Connect.
+    pub(super) fn new_connector_name(&self, create: &CreateSink) -> String {
+        let schema = self.schema_for(&create.name);
+        sink_connector_name(
+            &schema,
+            self.prefix_of(&schema).as_deref(),
+            &create.name.name,
+        )
+    }
+
+    fn prefix_of(&self, schema: &str) -> Option<String> {
+        self.objects.schemas.get(schema)?.prefix.clone()
     }
 
     /// Returns the sink or the database source that a statement means, if it means one.
@@ -241,10 +244,14 @@ impl Editor<'_> {
         connector: &ManagedConnector,
         alteration: &Alteration,
     ) -> Result<()> {
-        if let Alteration::Choice(change) = alteration {
+        if let Alteration::Choice(change) = alteration
+            && connector.is_source()
+        {
             return self.alter_choice(connector, change);
         }
-        if let Alteration::Connection(options) = alteration {
+        if let Alteration::Connection(options) = alteration
+            && connector.is_source()
+        {
             return self.alter_connection(connector, options);
         }
         let Alteration::Owner(role) = alteration else {
@@ -335,11 +342,11 @@ impl Editor<'_> {
         }
         self.scope.execution.require(rights)?;
 
-        for other in self
-            .objects
-            .sinks()
-            .filter(|it| share_place(&connector.settings, &it.settings))
-        {
+        let shares_place = |other: &&Arc<ManagedConnector>| {
+            let sinks = connector.sink().zip(other.sink());
+            sinks.is_some_and(|(sink, other)| sink.shares_place_with(other))
+        };
+        for other in self.objects.sinks().filter(shares_place) {
             let taken = self.objects.delivered_by(&other.role);
             if let Some(name) = inputs.keys().find(|it| taken.contains_key(*it)) {
                 let message = format!("another sink delivers {name} to this target");
@@ -360,10 +367,7 @@ impl Editor<'_> {
         {
             client.control.wait(remote.check_name())??;
         }
-        if connector.delivers_tables() {
-            self.warnings
-                .extend(decimals_warning(&connector.settings, &inputs));
-        }
+        self.warnings.extend(decimals_warning(&connector, &inputs));
         let tables = Vec::from_iter(inputs.into_keys());
         let connectors = &client.relations.connectors;
         let names = client
@@ -427,6 +431,25 @@ impl Editor<'_> {
         }
         Ok(())
     }
+}
+
+/// Warns of the first decimal that becomes text in SQLite, unless the statement has chosen that.
+fn decimals_warning(
+    connector: &ManagedConnector,
+    inputs: &BTreeMap<&str, &Relation>,
+) -> Option<String> {
+    let sink = connector.sink().filter(|_| connector.delivers_tables())?;
+    if !sink.jdbc()?.is_sqlite() || sink.decimals.is_some() {
+        return None;
+    }
+
+    let mut columns = inputs.values().flat_map(|it| &it.query.columns);
+    let column = columns.find(|it| it.type_oid == Type::Numeric.oid())?;
+    Some(format!(
+        "SQLite gets decimals such as {} as text, which is exact but does not compare as a \
+         number; for numbers, add the option decimals = 'number'",
+        column.name
+    ))
 }
 
 fn exists_already(connector: &ManagedConnector, existing: Existing) -> Result<String> {

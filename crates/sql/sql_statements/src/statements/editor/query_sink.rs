@@ -1,7 +1,6 @@
 //! Creates and replaces the sinks that have both an unlisted view and a connector.
 use super::{Editor, unsupported};
 use crate::statements::connectors::{require_creator, require_owner};
-use connect_api::config_def::Settings;
 use host::random_seed;
 use query::{
     Result,
@@ -12,19 +11,12 @@ use sql_catalog::{
         connectors::{ManagedConnector, Role},
         dropped_sinks::DroppedSink,
         relation::Relation,
-        replica::{JDBC, add_default_triggers, have_same_options},
     },
+    kinds::sink::{Events, Sink},
     options::statements::SINK_QUERY,
     views::{feed_options::Delivery, sink_options::plain_options},
 };
-use sql_relations::connectors::{
-    event_settings::{
-        check_columns, event_settings, iceberg_namespace, is_columnar, is_event_setting,
-        precision_warning, share_target,
-    },
-    options::plain_secrets,
-    sink_settings::sink_settings,
-};
+use sql_relations::connectors::clause::plain_secrets;
 use web::Operation;
 
 /// The two parts of a sink, which are not in the catalog yet.
@@ -77,9 +69,10 @@ impl Editor<'_> {
 
         self.warnings.extend(plain_secrets(&create.options));
         let effect = if plan.emits() {
-            check_columns(&create.system, plan.columns())?;
-            self.warnings
-                .extend(precision_warning(&connector.settings, plan.columns()));
+            if let Some(sink) = connector.sink() {
+                self.warnings
+                    .extend(sink.check_event_columns(plan.columns())?);
+            }
             "appends events"
         } else {
             "delivers the changes of a table"
@@ -98,7 +91,7 @@ impl Editor<'_> {
         let new = self.query_sink_with(create, None)?;
         let has_same_target = |it: &DroppedSink| {
             let earlier = it.connector.as_ref();
-            earlier.is_some_and(|old| share_target(&old.settings, &new.connector.settings))
+            earlier.is_some_and(|old| old.shares_target_with(&new.connector))
         };
         match self.predecessor(&new.view, has_same_target)? {
             Some(dropped) => self.query_sink_with(create, dropped.view.read_topic()),
@@ -108,7 +101,7 @@ impl Editor<'_> {
 
     fn query_sink_with(&self, create: &CreateSink, topic: Option<&str>) -> Result<QuerySink> {
         let mut for_connector = create.clone();
-        let chosen = take_options(&mut for_connector, |name| SINK_QUERY.find(name).is_some())?;
+        let chosen = take_view_options(&mut for_connector)?;
         let mut view = self.new_sink_view(create, chosen)?;
 
         let (schema, name) = match &create.input {
@@ -118,12 +111,7 @@ impl Editor<'_> {
             }
             _ => (view.schema.clone(), &create.name.name),
         };
-        let role = |target| Role::QuerySink {
-            view: view.id,
-            target,
-        };
-        let mut connector = self.new_sink(create, Settings::new(), role(name.clone()));
-        let connector_name = connector.connector_name();
+        let connector_name = self.new_connector_name(create);
         let topic = topic.map_or_else(|| new_topic(&connector_name), str::to_owned);
 
         let mut as_events = view.clone();
@@ -131,32 +119,35 @@ impl Editor<'_> {
             .query
             .options
             .extend(Delivery::Events.options(&connector_name, &topic));
-        let appends = self.only_appends(as_events)?;
 
-        let for_events =
-            take_options(&mut for_connector, |name| appends && is_event_setting(name))?;
-        let (mut settings, table) = sink_settings(&for_connector, &schema)?;
-        let target = table.unwrap_or_else(|| name.clone());
-        let mut delivery = Delivery::Table;
-        if appends {
-            settings.extend(for_events);
-            settings = event_settings(settings, &create.system, &topic, &target)?;
-            delivery = if is_columnar(&settings) {
-                Delivery::ColumnarEvents
-            } else {
-                Delivery::Events
+        let (sink, target) = if self.only_appends(as_events)? {
+            let events = Events {
+                topic: topic.clone(),
+                table: name.clone(),
             };
-        } else if view.query.option("partitions").is_some() {
+            let sink = Sink::of_events(&for_connector, &schema, events)?;
+            let table = sink.events.as_ref().map(|it| it.table.clone());
+            (sink, table)
+        } else {
+            Sink::of_tables(&for_connector, &schema)?
+        };
+        let delivery = match sink.events {
+            Some(_) if sink.is_columnar() => Delivery::ColumnarEvents,
+            Some(_) => Delivery::Events,
+            None => Delivery::Table,
+        };
+        if delivery == Delivery::Table && view.query.option("partitions").is_some() {
             return Err(unsupported(
                 "the option partitions is only for events, and this query updates its rows",
             )
             .with_hint("With envelope = 'append', the error says why."));
-        } else if create.system == JDBC {
-            add_default_triggers(&mut settings);
         }
 
-        connector.settings = settings;
-        connector.role = role(target);
+        let role = Role::QuerySink {
+            view: view.id,
+            target: target.unwrap_or_else(|| name.clone()),
+        };
+        let connector = self.new_sink(create, sink, role);
         view.query
             .options
             .extend(delivery.options(&connector_name, &topic));
@@ -192,7 +183,7 @@ fn succeed(old: &ManagedConnector, new: &mut ManagedConnector) -> Result<()> {
     new.privileges = old.privileges.clone();
     if old.delivers_events()
         || (old.sends_alerts() && new.sends_alerts())
-        || (have_same_options(&new.settings, &old.settings) && old.role == new.role)
+        || (new.has_options_of(old) && old.role == new.role)
     {
         new.id = old.id;
     }
@@ -206,14 +197,14 @@ fn check_target_stays(
     old: &ManagedConnector,
     new: &ManagedConnector,
 ) -> Result<()> {
-    let mut parts = vec![("table", old.target(), new.target())];
-    if create.system == "iceberg" {
-        parts.push((
+    let parts = [
+        ("table", old.target(), new.target()),
+        (
             "namespace",
-            iceberg_namespace(&old.settings),
-            iceberg_namespace(&new.settings),
-        ));
-    }
+            old.sink().and_then(Sink::namespace),
+            new.sink().and_then(Sink::namespace),
+        ),
+    ];
 
     for (option, before, now) in parts {
         if let (Some(before), Some(now)) = (before, now)
@@ -230,13 +221,10 @@ fn check_target_stays(
     Ok(())
 }
 
-fn take_options(
-    create: &mut CreateSink,
-    is_wanted: impl Fn(&str) -> bool,
-) -> Result<Vec<(String, String)>> {
+fn take_view_options(create: &mut CreateSink) -> Result<Vec<(String, String)>> {
     let options = create
         .options
-        .extract_if(.., |(name, _)| is_wanted(name))
+        .extract_if(.., |(name, _)| SINK_QUERY.find(name).is_some())
         .collect();
     plain_options(&CreateSink {
         options,

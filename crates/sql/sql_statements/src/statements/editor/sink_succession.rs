@@ -10,7 +10,6 @@ use sql_catalog::catalog::{
     connectors::ManagedConnector, dropped_sinks::DroppedSink, objects::Objects, relation::Relation,
     waiting_sinks::WAIT_MS,
 };
-use sql_relations::connectors::event_settings::share_target;
 use std::sync::Arc;
 
 /// A sink that has made way for a new one of its name, although its input is back.
@@ -37,7 +36,7 @@ impl SinkTarget {
         match (self, other) {
             (Self::Topic(one), Self::Topic(other)) => one == other,
             (Self::Connector(one), Self::Connector(other)) => {
-                one.target() == other.target() && share_target(&one.settings, &other.settings)
+                one.target() == other.target() && one.shares_target_with(other)
             }
             _ => false,
         }

@@ -13,14 +13,12 @@ use query::{
 use sql_catalog::catalog::connectors::ManagedConnector;
 use sql_relations::connectors::{
     choice_changes::is_same,
-    clause::{parse_clause, source_clause},
-    options::plain_secrets,
-    source_settings::{choice_of, connection_settings},
+    clause::{parse_clause, plain_secrets, source_clause},
 };
 use sql_runtime::rights::credentials::are_checked_by_connect;
 use std::sync::Arc;
 use table::source::{
-    RESUMES_SETTING, REVISION_SETTING,
+    RESUMES_SETTING,
     choice::{Choice, ChosenTable, TableName},
 };
 use web::Operation;
@@ -33,13 +31,13 @@ impl Editor<'_> {
     ) -> Result<()> {
         self.require_right_to_configure(source)?;
 
-        let mut choice = choice_of(source)?;
+        let mut choice = source.source().choice.clone();
         let options = source
             .clause
             .strip_suffix(&choice.to_string())
             .unwrap_or(&source.clause);
         // Only the worker knows the database in a URL of MySQL.
-        let home = (source.system == "postgres").then_some("public");
+        let home = source.source().is_postgres().then_some("public");
         match change {
             ChoiceChange::Replace(new) => choice.clone_from(new),
             ChoiceChange::Add(tables) => tables.iter().try_for_each(|it| add(&mut choice, it))?,
@@ -76,13 +74,11 @@ impl Editor<'_> {
     ) -> Result<()> {
         self.require_right_to_configure(source)?;
 
-        let mut changed = source.clone();
-        changed.settings.extend(connection_settings(given)?);
-        let revision = format!("{:016x}", random_seed());
-        changed
-            .settings
-            .insert(REVISION_SETTING.to_owned(), revision);
+        let mut database = source.source().clone();
+        database.set_connection(given)?;
+        database.revision = Some(format!("{:016x}", random_seed()));
 
+        let mut changed = source.with_source(database.clone());
         if let Some(mut create) = parse_clause(&source.name, &source.clause) {
             for (name, value) in given {
                 match create.options.iter_mut().find(|(known, _)| known == name) {
@@ -93,13 +89,12 @@ impl Editor<'_> {
             changed.clause = source_clause(&create);
         }
 
-        let mut trial = changed.clone();
-        trial
-            .settings
-            .insert(RESUMES_SETTING.to_owned(), "true".to_owned());
+        let resumes = (RESUMES_SETTING.to_owned(), true.to_string());
+        database.connector_settings.extend([resumes]);
+        let trial = source.with_source(database);
+
         let sets = |option: &str| given.iter().any(|(name, _)| name == option);
-        let hides_password =
-            sets("url") && !sets("password") && source.settings.contains_key("database.password");
+        let hides_password = sets("url") && !sets("password") && source.source().password.is_some();
         self.validate_change(&trial).map_err(|error| {
             if hides_password {
                 error

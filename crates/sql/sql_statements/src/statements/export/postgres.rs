@@ -1,7 +1,6 @@
 //! Prints the objects of PostgreSQL's dialect.
 use super::names::{present_text, references};
 use crate::{adhoc::guest::ExportedObject, statements::scope::Scope};
-use connect_api::table_sink::NAMESPACE;
 use postgres_wire::PUBLIC;
 use query::{
     definition::{Kind, OptionValue, SqlFunction},
@@ -364,7 +363,7 @@ pub(super) fn connector(
     clause: &str,
 ) -> ExportedObject {
     let name = connector.full_name();
-    let mut system = connector.system.to_uppercase() + clause;
+    let mut system = connector.system().to_uppercase() + clause;
     let (kind, create) = match &connector.role {
         Role::Source => (Kind::Source, format!("CREATE SOURCE {name} FROM {system};")),
         Role::SchemaSink { input, except } => {
@@ -383,9 +382,8 @@ pub(super) fn connector(
             if *target != connector.name {
                 add_option(&mut system, "table", target);
             }
-            if let Some(namespace) =
-                iceberg_namespace(connector).filter(|it| *it != connector.schema)
-            {
+            let namespace = connector.sink().and_then(|it| it.namespace());
+            if let Some(namespace) = namespace.filter(|it| *it != connector.schema) {
                 add_option(&mut system, "namespace", namespace);
             }
             let query = present_text(objects, objects.relations[view].latest_query());
@@ -439,13 +437,5 @@ fn add_option(system: &mut String, name: &str, value: &str) {
         *system += &format!(" ({option})");
     } else if !system.contains(&option) {
         *system = system.replacen('(', &format!("({option}, "), 1);
-    }
-}
-
-fn iceberg_namespace(sink: &ManagedConnector) -> Option<&str> {
-    match sink.settings.get("iceberg.tables") {
-        _ if sink.system != "iceberg" => None,
-        Some(table) => Some(table.rsplit_once('.')?.0),
-        None => sink.settings.get(NAMESPACE).map(String::as_str),
     }
 }

@@ -27,7 +27,10 @@ impl ExportedSecrets {
             for reference in references(&clause) {
                 // A statement that came from an export names a variable that is set.
                 let setting = format!("${{{reference}}}");
-                let is_written = connector.settings.values().any(|it| it.contains(&setting));
+                let is_written = connector
+                    .settings()
+                    .values()
+                    .any(|it| it.contains(&setting));
                 if is_written || wanted.iter().filter(|it| **it == reference).count() == 1 {
                     continue;
                 }

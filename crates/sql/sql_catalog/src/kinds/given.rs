@@ -1,7 +1,7 @@
-//! Pure: reads the options of a source or a sink.
-use connect_api::{config_def::Settings, secrets::has_plain_secret};
-use query::{Error, Result, SqlState, definition::OptionValue};
-use sql_catalog::options::{Declaration, statements::Statement, values::ValueType};
+//! Reads the options that a statement gives to a source or a sink.
+use crate::options::{Declaration, invalid, statements::Statement, values::ValueType};
+use connect_api::config_def::Settings;
+use query::{Error, Result, definition::OptionValue};
 
 /// The statement decides which rows a connector moves, and it moves all of them unchanged.
 const RESERVED_PREFIXES: [&str; 11] = [
@@ -18,10 +18,10 @@ const RESERVED_PREFIXES: [&str; 11] = [
     "value.converter",
 ];
 
-/// The options that nobody has taken yet.
-pub(super) struct Options(Settings);
+/// The options that nobody has taken yet, by their names.
+pub(super) struct GivenOptions(pub(super) Settings);
 
-impl Options {
+impl GivenOptions {
     /// A SECRET becomes a reference to one of the worker's configuration providers.
     pub(super) fn new(given: &[(String, OptionValue)]) -> Result<Self> {
         let mut options = Settings::new();
@@ -45,17 +45,7 @@ impl Options {
         Ok(Self(options))
     }
 
-    /// Returns the text of an option, which a connector may get as it is.
-    pub(super) fn take(&mut self, option: &Declaration) -> Option<String> {
-        self.0.remove(option.name)
-    }
-
-    pub(super) fn require(&mut self, option: &Declaration) -> Result<String> {
-        self.take(option)
-            .ok_or_else(|| invalid(format!("the option {} is missing", option.name)))
-    }
-
-    pub(super) fn take_value<T: ValueType>(
+    pub(super) fn take<T: ValueType>(
         &mut self,
         option: &Declaration<T>,
     ) -> Result<Option<T::Value>> {
@@ -67,34 +57,33 @@ impl Options {
         &mut self,
         option: &Declaration<T>,
     ) -> Result<T::Value> {
-        Ok(self
-            .take_value(option)?
-            .unwrap_or_else(|| option.default_value()))
+        Ok(self.take(option)?.unwrap_or_else(|| option.default_value()))
+    }
+
+    pub(super) fn require<T: ValueType>(&mut self, option: &Declaration<T>) -> Result<T::Value> {
+        self.take(option)?
+            .ok_or_else(|| invalid(format!("the option {} is missing", option.name)))
     }
 
     /// Returns the rest, which must be settings of the connector. Their names have a dot.
     pub(super) fn finish(self, statement: &Statement) -> Result<Settings> {
-        for name in self.0.keys() {
-            if !name.contains('.') {
-                return Err(statement.unknown(name));
-            }
-            if RESERVED_PREFIXES.iter().any(|it| name.starts_with(it)) {
-                return Err(only_for_plain_connectors(name));
-            }
+        match self.0.keys().find(|name| !name.contains('.')) {
+            Some(name) => Err(statement.unknown(name)),
+            None => Ok(self.0),
         }
-        Ok(self.0)
     }
 }
 
-/// Returns a warning for each option that has a password as plain text.
-pub fn plain_secrets(given: &[(String, OptionValue)]) -> impl Iterator<Item = String> {
-    given.iter().filter_map(move |(name, value)| match value {
-        OptionValue::Plain(text) if has_plain_secret(name, text) => Some(format!(
-            "the command topic keeps the secret in {name} as plain text; \
-             to store only a reference, write SECRET 'env:NAME'"
-        )),
-        _ => None,
-    })
+/// Whether no statement may give a setting to its connector.
+pub(super) fn is_reserved(setting: &str) -> bool {
+    RESERVED_PREFIXES.iter().any(|it| setting.starts_with(it))
+}
+
+pub(super) fn only_for_plain_connectors(setting: &str) -> Error {
+    invalid(format!(
+        "the setting {setting} is only for a plain connector"
+    ))
+    .with_hint("To choose or change rows, use a query or a materialized view.")
 }
 
 fn is_reference(text: &str) -> bool {
@@ -102,13 +91,4 @@ fn is_reference(text: &str) -> bool {
         !provider.is_empty() && provider != "jdbc" && !key.is_empty()
     });
     has_provider && !text.contains("://") && !text.contains(['{', '}'])
-}
-
-pub(super) fn only_for_plain_connectors(name: &str) -> Error {
-    invalid(format!("the setting {name} is only for a plain connector"))
-        .with_hint("To choose or change rows, use a query or a materialized view.")
-}
-
-pub(super) fn invalid(message: String) -> Error {
-    Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
 }

@@ -1,0 +1,66 @@
+//! Tells whether two URLs name the same database, however they spell it. It resolves no name.
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+};
+
+const LOCALHOST: &str = "localhost";
+
+/// The parts of a URL of PostgreSQL or MySQL that say where its database is.
+pub(super) struct DatabaseAddress {
+    /// Each as `host:port`. A URL can list the servers of a failover.
+    servers: BTreeSet<String>,
+    pub(super) database: String,
+}
+
+impl DatabaseAddress {
+    pub(super) fn of(url: &str) -> Self {
+        let url = url.trim();
+        let Some((scheme, rest)) = url.split_once("://") else {
+            // A secret has no parts, and equals only itself.
+            return Self {
+                servers: BTreeSet::from([url.to_owned()]),
+                database: String::new(),
+            };
+        };
+
+        let rest = rest.split_once('?').map_or(rest, |(start, _)| start);
+        let place = rest.rsplit_once('@').map_or(rest, |(_, place)| place);
+        let (servers, database) = place.split_once('/').unwrap_or((place, ""));
+        let default_port = if scheme.contains("postgres") {
+            "5432"
+        } else {
+            "3306"
+        };
+
+        let servers = servers.split(',').map(|it| server(it, default_port));
+        Self {
+            servers: servers.collect(),
+            database: database.to_owned(),
+        }
+    }
+
+    pub(super) fn has_server_of(&self, other: &Self) -> bool {
+        !self.servers.is_disjoint(&other.servers)
+    }
+}
+
+fn server(text: &str, default_port: &str) -> String {
+    // The colons of an IPv6 address are in brackets.
+    let with_port = text.rsplit_once(':').filter(|_| !text.ends_with(']'));
+    let (host, port) = with_port.unwrap_or((text, default_port));
+    let host = host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
+
+    let host = match host.parse::<IpAddr>() {
+        Ok(address) if is_localhost(address.to_canonical()) => LOCALHOST.to_owned(),
+        Ok(address) => address.to_canonical().to_string(),
+        Err(_) if host.is_empty() => LOCALHOST.to_owned(),
+        Err(_) => host,
+    };
+    format!("{host}:{port}")
+}
+
+/// Another server can listen on `127.0.0.2`, so not every loopback address counts.
+fn is_localhost(address: IpAddr) -> bool {
+    address == Ipv4Addr::LOCALHOST || address == Ipv6Addr::LOCALHOST || address.is_unspecified()
+}

@@ -1,0 +1,101 @@
+//! `INTO ICEBERG`.
+use super::{
+    DELIVERY_OPTIONS, Sink,
+    derived::DerivedSettings,
+    target::{Input, TargetKind},
+};
+use crate::{
+    kinds::{CLASS, given::GivenOptions},
+    options::{
+        declared::{URL, options},
+        statements::Statement,
+        values::Text,
+    },
+};
+use connect_api::{
+    table_sink,
+    tables::{ICEBERG_SINK, iceberg_table_name},
+};
+use query::Result;
+use serde::{Deserialize, Serialize};
+
+pub const OPTIONS: Statement =
+    Statement::of_connector(&[&WAREHOUSE, &URL, &CATALOG, &NAMESPACE], DELIVERY_OPTIONS);
+
+options! {
+    /// The location of Iceberg's warehouse.
+    WAREHOUSE: Text = Text, "warehouse";
+    /// The type of Iceberg's catalog.
+    CATALOG: Text = Text, "catalog";
+    /// The namespace that gets the tables. By default it is the schema of the sink's input.
+    NAMESPACE: Text = Text, "namespace";
+}
+
+/// The ends of the connector's settings that are about records.
+const RECORD_SETTINGS: [&str; 8] = [
+    "iceberg.tables",
+    "route-field",
+    "route-regex",
+    "dynamic-enabled",
+    "id-columns",
+    "cdc-field",
+    "upsert-mode-enabled",
+    "commit.interval-ms",
+];
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Iceberg {
+    pub warehouse: Option<String>,
+    pub url: Option<String>,
+    pub catalog: Option<String>,
+    pub namespace: String,
+}
+
+impl TargetKind for Iceberg {
+    fn read(options: &mut GivenOptions, input: Input<'_>) -> Result<Self> {
+        let namespace = options.take(&NAMESPACE)?;
+        Ok(Self {
+            warehouse: options.take(&WAREHOUSE)?,
+            url: options.take(&URL)?,
+            catalog: options.take(&CATALOG)?,
+            namespace: namespace.unwrap_or_else(|| input.schema.to_owned()),
+        })
+    }
+
+    fn configure(&self, sink: &Sink, settings: &mut DerivedSettings) {
+        settings.fix(CLASS, ICEBERG_SINK);
+        settings.fix_if_set("iceberg.catalog.warehouse", self.warehouse.as_ref());
+        settings.fix_if_set("iceberg.catalog.uri", self.url.as_ref());
+        settings.fix_if_set("iceberg.catalog.type", self.catalog.as_ref());
+
+        let Some(events) = &sink.events else {
+            settings.fix(table_sink::NAMESPACE, &self.namespace);
+            return;
+        };
+
+        let table = iceberg_table_name(&self.namespace, &events.table);
+        settings.fix(table_sink::VALUES, "columnar");
+        settings.prefer("iceberg.tables", &table);
+        settings.prefer("iceberg.tables.auto-create-enabled", "true");
+        settings.prefer("iceberg.tables.evolve-schema-enabled", "true");
+        if let Some(interval_ms) = sink.interval_ms {
+            settings.prefer(
+                "iceberg.control.commit.interval-ms",
+                &interval_ms.to_string(),
+            );
+        }
+    }
+
+    fn ignores(&self, setting: &str) -> bool {
+        RECORD_SETTINGS.iter().any(|it| setting.ends_with(it))
+    }
+
+    fn default_interval_ms(&self) -> Option<u32> {
+        Some(60_000)
+    }
+
+    fn is_columnar(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,255 @@
+//! `INTO JDBC`: PostgreSQL, MySQL, MariaDB and SQLite.
+use super::{
+    DELIVERY_OPTIONS, Sink,
+    derived::DerivedSettings,
+    target::{Input, TargetKind},
+};
+use crate::{
+    kinds::{CLASS, address::DatabaseAddress, given::GivenOptions, source::DatabaseSource},
+    options::{
+        declared::{PASSWORD, SCHEMA, URL, USER, options},
+        invalid,
+        statements::Statement,
+        values::Choice,
+    },
+};
+use connect_api::table_sink;
+use query::Result;
+use serde::{Deserialize, Serialize};
+
+pub const OPTIONS: Statement = Statement::of_connector(
+    &[
+        &URL,
+        &USER,
+        &PASSWORD,
+        &SCHEMA,
+        &SCHEMAS,
+        &TRIGGERS,
+        &NEW_COLUMNS,
+    ],
+    DELIVERY_OPTIONS,
+);
+
+options! {
+    /// With `keep`, the tables of a database's other schemas go into schemas of the same names. That
+    /// is the default in PostgreSQL, unless the sink has the option `schema`.
+    SCHEMAS: Choice<Schemas> = Choice::of(&[
+        ("merge", Schemas::Merge),
+        ("keep", Schemas::Keep),
+    ]), "schemas";
+    /// With `skip`, the target's triggers and foreign keys do not act on the sink's rows. That is the
+    /// default if the sink's user may do it. Otherwise a table with a trigger needs `fire`.
+    TRIGGERS: Choice<Triggers> = Choice::of(&[
+        ("fire", Triggers::Fire),
+        ("skip", Triggers::Skip),
+    ]), "triggers";
+    /// With `add`, the sink adds new columns also to tables that it has not created. By default it
+    /// stops such a table.
+    NEW_COLUMNS: Choice<NewColumns> = Choice::of(&[
+        ("stop", NewColumns::Stop),
+        ("add", NewColumns::Add),
+    ]), "new_columns";
+}
+
+/// The prefixes of the settings that the connector uses for tables. Its others are about records.
+const TABLE_SETTINGS: [&str; 3] = ["connection.", "consumer.override.", "errors."];
+/// The columns by which a repeated event replaces itself.
+const EVENT_KEY: [&str; 3] = ["_topic", "_partition", "_offset"];
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Jdbc {
+    pub url: String,
+    pub user: Option<String>,
+    pub password: Option<String>,
+    pub schema: Option<String>,
+    pub schemas: Option<Schemas>,
+    pub triggers: Option<Triggers>,
+    pub new_columns: Option<NewColumns>,
+    pub defaults: ReplicaDefaults,
+}
+
+/// What a sink of tables does where its statement is silent, so that it writes as a replica would.
+/// A sink of an earlier release has neither: its triggers fire, and its schemas are merged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplicaDefaults {
+    /// Whether it skips triggers if it may, and otherwise refuses a table that has one.
+    pub avoids_triggers: bool,
+    pub schemas: Option<Schemas>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Schemas {
+    Merge,
+    Keep,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Triggers {
+    Fire,
+    Skip,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum NewColumns {
+    Stop,
+    Add,
+}
+
+impl TargetKind for Jdbc {
+    fn read(options: &mut GivenOptions, input: Input<'_>) -> Result<Self> {
+        let jdbc = Self {
+            url: options.require(&URL)?,
+            user: options.take(&USER)?,
+            password: options.take(&PASSWORD)?,
+            schema: options.take(&SCHEMA)?,
+            schemas: options.take(&SCHEMAS)?,
+            triggers: options.take(&TRIGGERS)?,
+            new_columns: options.take(&NEW_COLUMNS)?,
+            defaults: ReplicaDefaults {
+                avoids_triggers: true,
+                schemas: None,
+            },
+        };
+
+        if jdbc.schemas.is_some() && !input.is_whole_schema {
+            return Err(invalid("the option schemas is only for a sink FROM SCHEMA")
+                .with_hint("The options schema and table say where a single table goes."));
+        }
+        Ok(jdbc)
+    }
+
+    fn configure(&self, sink: &Sink, settings: &mut DerivedSettings) {
+        settings.fix(CLASS, "io.confluent.connect.jdbc.JdbcSinkConnector");
+        settings.fix("connection.url", &self.url);
+        settings.fix_if_set("connection.user", self.user.as_ref());
+        settings.fix_if_set("connection.password", self.password.as_ref());
+
+        match &sink.events {
+            Some(events) => self.configure_events(&events.table, settings),
+            None => self.configure_tables(settings),
+        }
+    }
+
+    fn ignores(&self, setting: &str) -> bool {
+        !TABLE_SETTINGS.iter().any(|it| setting.starts_with(it))
+    }
+
+    fn forget_tuning(&mut self) {
+        self.password = None;
+        self.triggers = None;
+        self.defaults.avoids_triggers = false;
+    }
+
+    fn check_for_events(&self) -> Result<()> {
+        if self.triggers.is_some() || self.new_columns.is_some() {
+            let message = "the options triggers and new_columns are only for sinks of tables";
+            return Err(invalid(message).with_hint("Leave them out."));
+        }
+        Ok(())
+    }
+
+    fn event_key(&self) -> &'static [&'static str] {
+        &EVENT_KEY
+    }
+}
+
+impl Jdbc {
+    fn configure_tables(&self, settings: &mut DerivedSettings) {
+        let triggers = self.triggers.map(|it| TRIGGERS.word_for(&it));
+        let default_triggers = self.defaults.avoids_triggers.then_some("auto");
+        let new_columns = self.new_columns.map(|it| NEW_COLUMNS.word_for(&it));
+        settings.fix_if_set(table_sink::NAMESPACE, self.schema.as_ref());
+        settings.fix_if_set(table_sink::TRIGGERS, triggers.or(default_triggers));
+        settings.fix_if_set(table_sink::NEW_COLUMNS, new_columns);
+
+        if let Some(schemas) = self.schemas.or(self.defaults.schemas) {
+            settings.fix(table_sink::SCHEMAS, SCHEMAS.word_for(&schemas));
+            if self.schemas.is_none() {
+                settings.fix(table_sink::SCHEMAS_BY_DEFAULT, "true");
+            }
+        }
+    }
+
+    fn configure_events(&self, table: &str, settings: &mut DerivedSettings) {
+        let names = self.schema.as_deref().into_iter().chain([table]);
+        let quoted = names.map(|it| format!("\"{}\"", it.replace('"', "\"\"")));
+
+        settings.fix(table_sink::VALUES, "relational");
+        settings.prefer("table.name.format", &Vec::from_iter(quoted).join("."));
+        settings.prefer("auto.create", "true");
+        settings.prefer("auto.evolve", "true");
+        settings.prefer("insert.mode", "upsert");
+        settings.prefer("pk.mode", "kafka");
+        settings.prefer("pk.fields", &EVENT_KEY.join(","));
+    }
+
+    pub fn is_sqlite(&self) -> bool {
+        self.plain_url().starts_with("sqlite:")
+    }
+
+    /// Whether only the worker can tell the kind of the target's database.
+    pub fn has_secret_url(&self) -> bool {
+        self.plain_url().starts_with("${")
+    }
+
+    pub fn keeps_schemas(&self) -> bool {
+        self.schemas.or(self.defaults.schemas) == Some(Schemas::Keep)
+    }
+
+    /// Lets the sink of a schema keep the schemas of its database, unless its statement has decided
+    /// that, or the source of that schema would then capture the copies.
+    pub fn add_default_schemas(&mut self, source: Option<&DatabaseSource>) {
+        if self.schemas.is_some() {
+            return;
+        }
+
+        self.defaults.schemas = Some(Schemas::Keep);
+        if !self.keeps_schemas_by_default() || source.is_some_and(|it| self.feeds(it)) {
+            self.defaults.schemas = Some(Schemas::Merge);
+        }
+    }
+
+    /// Whether the sink of a schema merges schemas, although a new one would keep them.
+    pub fn needs_merge_option(&self) -> bool {
+        !self.keeps_schemas() && self.defaults.schemas.is_none() && self.keeps_schemas_by_default()
+    }
+
+    /// Whether a source would capture the tables that this sink writes from the source's schema,
+    /// and so on without end.
+    pub fn feeds(&self, source: &DatabaseSource) -> bool {
+        let address = DatabaseAddress::of(&self.url);
+        let default_schema = if source.is_postgres() {
+            "public"
+        } else {
+            &address.database
+        };
+        let schema = self.schema.as_deref().unwrap_or(default_schema);
+
+        source.has_log_of(&address) && (source.takes_schema(schema) || self.keeps_schemas())
+    }
+
+    pub(super) fn adopt_defaults_of(&mut self, stored: &Self) {
+        self.defaults = stored.defaults;
+
+        // The export of a sink that has merged unasked says so.
+        let merges_unasked = stored.schemas.or(stored.defaults.schemas).is_none();
+        if merges_unasked && self.schemas == Some(Schemas::Merge) {
+            self.schemas = None;
+        }
+    }
+
+    /// A statement that names a schema writes into no other. The worker decides for a secret URL.
+    fn keeps_schemas_by_default(&self) -> bool {
+        let may_be_postgres = self.plain_url().starts_with("postgres") || self.has_secret_url();
+        may_be_postgres && self.schema.is_none()
+    }
+
+    fn plain_url(&self) -> &str {
+        self.url.trim_start_matches("jdbc:")
+    }
+}
