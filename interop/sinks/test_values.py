@@ -55,6 +55,18 @@ def test_a_long_fraction_has_a_remedy(dev, target, name):
     assert Decimal(target.read(name)[0]["v"]) == Decimal("0." + "6" * 19 + "7")
 
 
+def test_a_quotient_of_a_view_is_rounded_to_fit(dev, target, name):
+    dev.query(f"CREATE TABLE {name}_t (id int PRIMARY KEY, n numeric)")
+    dev.query(f"INSERT INTO {name}_t VALUES (1, 3e15)")
+    dev.query(f"CREATE MATERIALIZED VIEW {name}_v AS SELECT id, 2 / n v FROM {name}_t")
+    dev.query(f"CREATE MATERIALIZED VIEW {name} AS SELECT v FROM {name}_v")
+    dev.query(f"CREATE SINK {name} FROM {name} INTO {target.into}")
+    assert results(dev, name) == {name: "equal"}
+
+    places = 20 if type(target) is Iceberg else 30
+    assert Decimal(target.read(name)[0]["v"]) == round(2 / Decimal("3e15"), places)
+
+
 def test_a_zero_date_arrives_or_has_a_remedy(dev, target, name):
     deliver(dev, name, target.into, "timestamp", "-infinity")
     is_allowed = type(target) is MariaDb

@@ -25,7 +25,7 @@ use crate::{
     record::{Document, Header, Record, SinkRecord, SourceOffsets, SourceRecord, WrittenRecord},
     resets::OffsetResets,
     status::WaitKind,
-    table_sink::TableTarget,
+    table_sink::{DecimalSupport, TableTarget},
     tables::ServedTable,
     transactions::{ExactlyOnceSupport, TransactionContext},
 };
@@ -102,6 +102,11 @@ pub trait Connector: Send {
     /// their changes into records for a [`SinkTask`].
     fn table_target(&mut self) -> Option<Box<dyn TableTarget>> {
         None
+    }
+
+    /// Returns which decimals of such tables the other system holds.
+    fn decimal_support(&self) -> DecimalSupport {
+        DecimalSupport::Unlimited
     }
 
     /// Is called once when the connector has been deleted and its tasks have ended. It removes what

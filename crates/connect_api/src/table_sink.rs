@@ -16,6 +16,7 @@ pub use layout::{Alteration, ColumnType, TableLayout, TargetColumn};
 pub use sql_values::{Type, Value, Zone};
 
 use crate::{Result, config_def::Settings, connector::Step};
+use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 
 /// The topic in which SQL lists the tables of its sinks. With it, a connector delivers tables.
@@ -116,6 +117,34 @@ pub fn option_for(kind: Type, value: &Value) -> Option<&'static str> {
 /// what SQL cannot read, such as the `numeric` NaN or an array with two dimensions. Documents and
 /// intervals often come in that form too, because targets take them as text.
 pub type TargetRow = Vec<Value>;
+
+/// What a target holds of a `numeric` that declares no scale. The worker rounds a quotient to that,
+/// because the query has rounded it already. Any other value must fit as it is.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum DecimalSupport {
+    /// All of its digits.
+    #[default]
+    Unlimited,
+    /// So many digits after the point.
+    Places {
+        /// For all columns but the following.
+        default: i32,
+        /// By the names of columns. `None` is for one that has no such limit.
+        exceptions: BTreeMap<String, Option<i32>>,
+    },
+    /// So many digits in all.
+    Digits(i32),
+}
+
+impl DecimalSupport {
+    /// Returns that of a target whose columns all have so many places.
+    pub fn places(places: i32) -> Self {
+        Self::Places {
+            default: places,
+            exceptions: BTreeMap::new(),
+        }
+    }
+}
 
 /// What happens to some rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

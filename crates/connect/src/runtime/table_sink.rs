@@ -29,6 +29,7 @@ use connect_api::{
     managed::{Requests, TableAction, TableComparison, TableRequest},
     table_sink::TableTarget,
 };
+use conversion::ValueOptions;
 use delivery::Delivery;
 use inputs::Inputs;
 use record_target::RecordTarget;
@@ -67,7 +68,11 @@ impl TableSink {
         settings: &Settings,
         own: &Settings,
     ) -> Result<impl Future<Output = Result<()>> + use<>> {
-        let own_target = shared.connector(settings)?.table_target();
+        let (values, own_target) = {
+            let mut connector = shared.connector(settings)?;
+            let values = ValueOptions::of(settings, connector.decimal_support());
+            (values, connector.table_target())
+        };
         let target: Box<dyn TableTarget> = match own_target {
             Some(target) => target,
             None => Box::new(RecordTarget::open(shared, &context, settings, own).await?),
@@ -75,7 +80,14 @@ impl TableSink {
 
         let keeps_schemas = target.keeps_schemas();
         let sink = Self {
-            inputs: Inputs::open(cluster, context.guard.clone(), settings, keeps_schemas).await?,
+            inputs: Inputs::open(
+                cluster,
+                context.guard.clone(),
+                settings,
+                values,
+                keeps_schemas,
+            )
+            .await?,
             requests: context.metrics.requests.open(&context.secrets),
             listed: BTreeMap::new(),
             deliveries: BTreeMap::new(),

@@ -22,6 +22,7 @@ use file_io::blocking::Blocking;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::mpsc;
 
+pub(super) use columns::decimal_support;
 pub(super) use state::{check_vacancy, topic};
 
 pub(super) struct Target(Blocking<Tables>);

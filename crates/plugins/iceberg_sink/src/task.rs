@@ -20,7 +20,7 @@ use connect_api::{
     progress::Progress,
     record::SinkRecord,
     resets::OffsetResets,
-    table_sink::{MANIFEST, NAMESPACE, TARGETS, TableTarget},
+    table_sink::{DecimalSupport, MANIFEST, NAMESPACE, TARGETS, TableTarget},
     tables::{ServedTable, iceberg_table_name},
 };
 use file_io::blocking::Blocking;
@@ -31,6 +31,7 @@ pub(super) struct Task {
     settings: Settings,
     /// Set for a sink of SQL, until the worker takes it.
     target: Option<Target>,
+    decimal_support: DecimalSupport,
     has_upserts: bool,
     identities: BTreeMap<String, TopicIdentity>,
     committed: BTreeMap<TopicPartition, CommittedPosition>,
@@ -56,6 +57,7 @@ impl Task {
             None => None,
         };
         Ok(Self {
+            decimal_support: target::decimal_support(&plan.column_types),
             has_upserts: plan.has_upserts,
             state: Blocking::new(State {
                 plan,
@@ -83,6 +85,10 @@ impl Connector for Task {
 
     fn table_target(&mut self) -> Option<Box<dyn TableTarget>> {
         Some(Box::new(self.target.take()?))
+    }
+
+    fn decimal_support(&self) -> DecimalSupport {
+        self.decimal_support.clone()
     }
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {

@@ -9,8 +9,11 @@ use connect_api::{
     config_def::{Config, Settings},
     connector::{Connector, Finding, Step},
     record::Document,
+    table_sink::DecimalSupport,
     transactions::ExactlyOnceSupport,
 };
+
+const DECIMAL128_DIGITS: i32 = 34;
 
 pub(super) struct MongoConnector {
     settings: Settings,
@@ -42,6 +45,10 @@ impl MongoConnector {
 }
 
 impl Connector for MongoConnector {
+    fn decimal_support(&self) -> DecimalSupport {
+        DecimalSupport::Digits(DECIMAL128_DIGITS)
+    }
+
     fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
         let tasks = vec![self.settings.clone(); if self.plan.is_some() { 1 } else { max_tasks }];
         Box::pin(async { Ok(tasks) })

@@ -6,6 +6,7 @@ pub mod feed_options;
 pub mod new_view;
 pub mod omissions;
 pub mod options;
+pub mod quotients;
 pub mod relation_options;
 pub mod sink_formats;
 pub mod sink_options;

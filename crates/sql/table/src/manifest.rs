@@ -89,7 +89,20 @@ pub enum Origin {
         layout: u64,
         /// The columns of its rows.
         columns: Vec<TableColumn>,
+        /// The positions of those whose decimals the query has rounded already, such as quotients.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        quotients: Vec<usize>,
     },
+}
+
+impl Origin {
+    /// Returns the positions of the columns that a sink may round.
+    pub fn quotients(&self) -> &[usize] {
+        match self {
+            Self::Table { .. } => &[],
+            Self::View { quotients, .. } => quotients,
+        }
+    }
 }
 
 impl Manifest {

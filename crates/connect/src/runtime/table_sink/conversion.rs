@@ -1,10 +1,12 @@
-//! Pure: changes the values that a target cannot hold, as the options of the sink say.
+//! Pure: changes the values that a target cannot hold, as the options of the sink say. Without
+//! an option, only a quotient is rounded.
 //!
 //! Keys never change, because two of them could become equal.
 
-use crate::config_def::Settings;
+use crate::{config_def::Settings, runtime::sql_types::Types};
 use connect_api::table_sink::{
-    ColumnType, DECIMALS, ROUNDED_PLACES, TableLayout, TargetRow, ZERO_DATES, is_zero_date,
+    ColumnType, DECIMALS, DecimalSupport, ROUNDED_PLACES, TableLayout, TargetColumn, TargetRow,
+    ZERO_DATES, is_zero_date,
 };
 use schema::data::Decimal;
 use sql_values::{
@@ -17,41 +19,58 @@ use table::feed::value_of_text;
 enum Conversion {
     /// A decimal becomes a `float8`.
     Number,
-    /// A decimal gets at most [`ROUNDED_PLACES`].
-    Round,
+    /// A decimal gets at most so many places.
+    RoundToPlaces(i32),
+    /// A decimal gets at most so many digits, as far as it has places to lose.
+    RoundToDigits(i32),
     ZeroDateToNull,
 }
 
-/// What the options ask for.
-#[derive(Clone, Copy)]
+/// What the options ask for, and what the target holds.
 pub(super) struct ValueOptions {
-    decimals: Option<Conversion>,
+    decimals: Decimals,
     dates: Option<Conversion>,
+}
+
+enum Decimals {
+    Exact,
+    /// They are exact too, apart from the quotients that need more than this.
+    Fitted(DecimalSupport),
+    Converted(Conversion),
 }
 
 /// The conversions of one table, by the positions of their columns.
 pub(super) struct Conversions(Vec<(usize, Conversion)>);
 
 impl ValueOptions {
-    pub(super) fn of(settings: &Settings) -> Self {
+    /// `support` is what the connector says about its target.
+    pub(super) fn of(settings: &Settings, support: DecimalSupport) -> Self {
         let setting = |key: &str| settings.get(key).map_or("", String::as_str);
+        let places = i32::from(ROUNDED_PLACES);
         Self {
             decimals: match setting(DECIMALS) {
-                "number" => Some(Conversion::Number),
-                "round" => Some(Conversion::Round),
-                _ => None,
+                "exact" => Decimals::Exact,
+                "number" => Decimals::Converted(Conversion::Number),
+                "round" => Decimals::Converted(Conversion::RoundToPlaces(places)),
+                // A file has the scale that the worker's own schema names.
+                _ if Types::of(settings) == Types::Columnar => {
+                    Decimals::Fitted(DecimalSupport::places(places))
+                }
+                _ => Decimals::Fitted(support),
             },
             dates: (setting(ZERO_DATES) == "null").then_some(Conversion::ZeroDateToNull),
         }
     }
 
-    /// Gives a layout the types that the converted values have.
-    pub(super) fn apply(self, layout: &mut TableLayout) -> Conversions {
+    /// Gives a layout the types that the converted values have. `quotients` are positions in it.
+    pub(super) fn apply(&self, layout: &mut TableLayout, quotients: &[usize]) -> Conversions {
         let mut conversions = Vec::new();
         for (position, column) in layout.columns.iter_mut().enumerate() {
             let wanted = match column.kind() {
                 _ if layout.key.contains(&position) => None,
-                Type::Numeric => self.decimals,
+                Type::Numeric | Type::Array(Type::Numeric) => self
+                    .decimals
+                    .conversion(column, quotients.contains(&position)),
                 Type::Date | Type::Timestamp | Type::TimestampTz => self.dates,
                 _ => None,
             };
@@ -67,6 +86,28 @@ impl ValueOptions {
             conversions.push((position, conversion));
         }
         Conversions(conversions)
+    }
+}
+
+impl Decimals {
+    fn conversion(&self, column: &TargetColumn, is_quotient: bool) -> Option<Conversion> {
+        match self {
+            Self::Converted(conversion) if !column.kind().is_array() => Some(*conversion),
+            Self::Fitted(DecimalSupport::Places {
+                default,
+                exceptions,
+            }) if is_quotient => {
+                let places = exceptions
+                    .get(&column.name)
+                    .copied()
+                    .unwrap_or(Some(*default));
+                places.map(Conversion::RoundToPlaces)
+            }
+            Self::Fitted(DecimalSupport::Digits(digits)) if is_quotient => {
+                Some(Conversion::RoundToDigits(*digits))
+            }
+            Self::Exact | Self::Fitted(_) | Self::Converted(_) => None,
+        }
     }
 }
 
@@ -101,10 +142,20 @@ impl Conversion {
             (Self::Number, Value::Numeric(_) | Value::Text(_)) => {
                 value_of_text(cell.to_text(Type::Numeric, &Zone::utc()), Type::Float8)
             }
-            (Self::Round, Value::Numeric(number))
-                if let Some(shorter) = rounded(number, ROUNDED_PLACES.into()) =>
+            (Self::RoundToPlaces(places), Value::Numeric(number)) if number.scale() > places => {
+                rounded(number, places)
+            }
+            (Self::RoundToDigits(digits), Value::Numeric(number))
+                if let excess @ 1.. = number.precision() as i32 - digits =>
             {
-                Value::numeric(shorter)
+                rounded(number, (number.scale() - excess).max(0))
+            }
+            (Self::RoundToPlaces(_) | Self::RoundToDigits(_), Value::Array(items)) => {
+                let mut items = items.to_vec();
+                for item in &mut items {
+                    self.convert(item);
+                }
+                Value::array(items)
             }
             (Self::ZeroDateToNull, value) if is_zero_date(value) => Value::Null,
             _ => return,
@@ -124,15 +175,76 @@ impl Conversion {
     }
 }
 
-/// Returns `None` if it stays as it is.
-fn rounded(number: &Decimal, places: i32) -> Option<Decimal> {
-    if number.scale() <= places {
-        return None;
-    }
-    numeric::round(number, places, Rounding::HalfUp).ok()
+/// A number that is too long even for rounding stays, and the target refuses it.
+fn rounded(number: &Decimal, places: i32) -> Value {
+    let shorter = numeric::round(number, places, Rounding::HalfUp);
+    Value::numeric(shorter.unwrap_or_else(|_| number.clone()))
 }
 
 /// Whether the nearest double prints as the same number.
 fn fits_double(exact: &Decimal) -> bool {
     numeric::parse(&exact.to_f64().to_string()).is_ok_and(|it| it.compare(exact).is_eq())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const THIRD: &str = "0.000033333333333333333333";
+
+    /// Returns what a target gets for the only `numeric` of a row.
+    fn arrives_as(
+        settings: &[(&str, &str)],
+        support: DecimalSupport,
+        is_quotient: bool,
+        text: &str,
+    ) -> Value {
+        let settings = settings
+            .iter()
+            .map(|(key, value)| (key.to_string(), value.to_string()));
+        let options = ValueOptions::of(&settings.collect(), support);
+        let mut layout = TableLayout {
+            columns: vec![TargetColumn {
+                name: "v".to_owned(),
+                column_type: ColumnType::Sql(Type::Numeric),
+                modifier: -1,
+                ..TargetColumn::default()
+            }],
+            ..TableLayout::default()
+        };
+        let conversions = options.apply(&mut layout, if is_quotient { &[0] } else { &[] });
+
+        let mut rows = [vec![decimal(text)]];
+        conversions.convert(&layout, &mut rows);
+        rows[0].remove(0)
+    }
+
+    fn decimal(text: &str) -> Value {
+        value_of_text(text.to_owned(), Type::Numeric)
+    }
+
+    #[test]
+    fn only_a_quotient_is_rounded_to_fit() {
+        let own_scale = DecimalSupport::Places {
+            default: 20,
+            exceptions: [("v".to_owned(), Some(6))].into(),
+        };
+        for (support, expected) in [
+            (DecimalSupport::Unlimited, THIRD),
+            (DecimalSupport::places(8), "0.00003333"),
+            (DecimalSupport::Digits(3), "0.0000333"),
+            (own_scale, "0.000033"),
+        ] {
+            let exact = [(DECIMALS, "exact")];
+            assert_eq!(
+                arrives_as(&[], support.clone(), true, THIRD),
+                decimal(expected)
+            );
+            assert_eq!(
+                arrives_as(&[], support.clone(), false, THIRD),
+                decimal(THIRD)
+            );
+            assert_eq!(arrives_as(&exact, support, true, THIRD), decimal(THIRD));
+        }
+    }
 }

@@ -75,6 +75,7 @@ impl Inputs {
         cluster: &Cluster,
         guard: Guard,
         settings: &Settings,
+        values: ValueOptions,
         keeps_schemas: bool,
     ) -> Result<Self> {
         let setting = |key: &str| settings.get(key).map_or("", String::as_str);
@@ -87,7 +88,7 @@ impl Inputs {
             owner: owner(setting("name"), &described.cluster_id.unwrap_or_default()),
             manifest: ManifestReader::new(cluster, setting(MANIFEST), setting(managed::ID)),
             listed: Arc::default(),
-            values: ValueOptions::of(settings),
+            values,
             keeps_schemas,
             granted: BTreeMap::new(),
             journals: BTreeMap::new(),
@@ -251,6 +252,7 @@ impl Inputs {
                 log,
                 layout,
                 columns,
+                ..
             } => (
                 log,
                 RowFormat::View {
@@ -281,7 +283,7 @@ impl Inputs {
             name: relation.name.clone(),
             log: log.clone(),
             format,
-            conversions: self.values.apply(&mut layout),
+            conversions: self.values.apply(&mut layout, relation.origin.quotients()),
             layout,
             version,
         })

@@ -22,6 +22,8 @@ mod state;
 mod survey;
 mod transaction;
 
+pub(super) use columns::decimal_support;
+
 use super::{source::explain, write::Change};
 use crate::database::{
     address::{Address, Dialect},

@@ -25,7 +25,7 @@ use connect_api::{
     progress::Progress,
     record::SinkRecord,
     resets::OffsetResets,
-    table_sink::RECORDS,
+    table_sink::{DecimalSupport, RECORDS, ROUNDED_PLACES},
 };
 use connector_support::service::refusal;
 use serde_json::json;
@@ -600,6 +600,10 @@ impl SinkTask for Task {
 }
 
 impl Connector for Task {
+    fn decimal_support(&self) -> DecimalSupport {
+        DecimalSupport::places(ROUNDED_PLACES.into())
+    }
+
     fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
         Box::pin(async move { Ok(vec![self.settings.clone(); max_tasks]) })
     }

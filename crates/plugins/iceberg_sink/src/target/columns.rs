@@ -5,7 +5,7 @@ use crate::{
     rows::column_types::NamedTypes,
     spec::column::{Column, MAX_PRECISION, Type},
 };
-use connect_api::table_sink::{TableLayout, TargetColumn};
+use connect_api::table_sink::{DecimalSupport, TableLayout, TargetColumn};
 use schema::data::Value;
 use sql_values::{Type as SqlType, Value as SqlValue, Zone};
 
@@ -81,6 +81,21 @@ impl Fields {
 
     pub(super) fn ids(&self) -> Vec<i32> {
         self.schema.children().iter().map(|it| it.id).collect()
+    }
+}
+
+/// `named` has the types that a setting gives to columns.
+pub(crate) fn decimal_support(named: &NamedTypes) -> DecimalSupport {
+    let places = |kind: &Type| match kind {
+        Type::Decimal { scale, .. } => Some(*scale),
+        _ => None,
+    };
+    DecimalSupport::Places {
+        default: DEFAULT_SCALE,
+        exceptions: named
+            .iter()
+            .map(|(name, kind)| (name.clone(), places(kind)))
+            .collect(),
     }
 }
 

@@ -10,10 +10,14 @@ use client::{
 };
 use connect_api::table_sink::name_in_schemas;
 use query::{Error, Result, SqlState};
-use sql_catalog::catalog::{
-    connectors::{ManagedConnector, Role},
-    errors::system_error,
-    relation::{Relation, RelationKind},
+use sql_catalog::{
+    catalog::{
+        connectors::{ManagedConnector, Role},
+        errors::system_error,
+        objects::Objects,
+        relation::{Relation, RelationKind},
+    },
+    views::quotients::quotient_columns,
 };
 use sql_runtime::{
     cluster::{interface::BoxFuture, topic_settings::FlushedTopics},
@@ -105,7 +109,7 @@ impl ManagedConnectors {
                 let notices = self.notices(engine.objects(), &views);
                 let relations = views
                     .into_iter()
-                    .filter_map(|(name, view)| self.relation(name, view));
+                    .filter_map(|(name, view)| self.relation(name, view, engine.objects()));
                 wanted.insert(
                     sink.id_text(),
                     Manifest {
@@ -195,7 +199,12 @@ impl ManagedConnectors {
         }
     }
 
-    fn relation(&self, name: &str, view: &Relation) -> Option<table::manifest::Relation> {
+    fn relation(
+        &self,
+        name: &str,
+        view: &Relation,
+        objects: &Objects,
+    ) -> Option<table::manifest::Relation> {
         let origin = match &view.kind {
             RelationKind::MaterializedView(_)
             | RelationKind::FrozenTable(_)
@@ -215,6 +224,7 @@ impl ManagedConnectors {
                     },
                     layout: definition.layout,
                     columns: columns.collect(),
+                    quotients: quotient_columns(definition, objects),
                 }
             }
             RelationKind::Table(table) => Origin::Table {

@@ -7,14 +7,14 @@ use crate::{
         plan::{Coordinates, KeyMode},
         settings::{Sink, Vendor},
         source::finding,
-        target::Target,
+        target::{Target, decimal_support},
     },
 };
 use connect_api::{
     config_def::{Config, Settings},
     connector::{Connector, Finding, Step},
     record::SinkRecord,
-    table_sink::{MERGED_TARGETS, TARGETS, TableTarget},
+    table_sink::{DecimalSupport, MERGED_TARGETS, TARGETS, TableTarget},
 };
 
 /// All tasks of a sink are equal: they share the partitions of the topics.
@@ -91,6 +91,10 @@ impl Connector for SinkConnector {
 
     fn table_target(&mut self) -> Option<Box<dyn TableTarget>> {
         Some(Box::new(self.target()))
+    }
+
+    fn decimal_support(&self) -> DecimalSupport {
+        decimal_support(self.settings.access.address.dialect)
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {

@@ -2,7 +2,7 @@
 
 use crate::database::{address::Dialect, cell::Cell, column::Kind, driver::Error, table::Table};
 use connect_api::table_sink::{
-    TableLayout, TargetColumn, Type, Value, Zone, is_zero_date, option_for,
+    DecimalSupport, TableLayout, TargetColumn, Type, Value, Zone, is_zero_date, option_for,
 };
 use std::collections::BTreeMap;
 use table::feed::value_of_text;
@@ -18,6 +18,13 @@ const PORTABLE_TYPES: &str = "bool box bpchar bytea cidr circle date daterange \
 const MYSQL_DIGITS: (i32, i32) = (65, 30);
 /// What a source reads as `-infinity`.
 const MYSQL_ZERO_DATE: &str = "0000-00-00";
+
+pub(crate) fn decimal_support(dialect: Dialect) -> DecimalSupport {
+    match dialect {
+        Dialect::Mysql => DecimalSupport::places(MYSQL_DIGITS.1),
+        Dialect::Postgres | Dialect::Sqlite => DecimalSupport::Unlimited,
+    }
+}
 
 /// A `varchar` becomes `text`, because PostgreSQL refuses another length below a view.
 pub(super) fn postgres_type(column: &TargetColumn) -> String {

@@ -9,10 +9,13 @@ use row_formats::{
     target::Topic,
 };
 use schema::registry::Registry;
-use sql_catalog::catalog::{
-    definition::{Definition, DefinitionKind},
-    objects::Objects,
-    sink::{RecordLayout, SinkOutput, ValueEncoding},
+use sql_catalog::{
+    catalog::{
+        definition::{Definition, DefinitionKind},
+        objects::Objects,
+        sink::{RecordLayout, SinkOutput, ValueEncoding},
+    },
+    views::quotients::quotient_columns,
 };
 use sql_runtime::runtime::outage::RegistryWait;
 use sql_views::{InheritedKey, InheritedParts, RowWriter, SinkJob, ValueSource, WriteError};
@@ -34,7 +37,8 @@ pub(crate) fn sink_job(
     let value = match value {
         Some(encoder) => {
             let encoder = encoder.with_confirmation(is_upgrade_confirmed);
-            ValueSource::Rows(Box::new(ValueEncoder::new(encoder, &view.plan)))
+            let quotients = quotient_columns(view, objects);
+            ValueSource::Rows(Box::new(ValueEncoder { encoder, quotients }))
         }
         None => ValueSource::Original(schema_provider(view, registry, wait)),
     };
@@ -107,15 +111,6 @@ struct ValueEncoder {
     encoder: RowEncoder,
     /// The columns that may be rounded to fit the format.
     quotients: Vec<usize>,
-}
-
-impl ValueEncoder {
-    fn new(encoder: RowEncoder, plan: &ViewPlan) -> Self {
-        // A column that declares a scale has that in the format too.
-        let mut quotients = plan.quotient_columns();
-        quotients.retain(|it| plan.columns()[*it].modifier < 0);
-        Self { encoder, quotients }
-    }
 }
 
 struct KeyEncoder {
