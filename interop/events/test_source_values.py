@@ -42,6 +42,7 @@ def test_a_time_converts_an_offset_to_utc(dev):
     dev.command("topic", "create", "alarms")
     times = ["01:00:00+02:00", "18:00:00-05:00", "2026-01-31T23:00:00Z", "23:00"]
     dev.produce("alarms", [json.dumps({"rings": it, "more": [it]}) for it in times])
+    dev.produce("alarms", ['{"rings": "23:00", "more": "{01:00:00+02:00,NULL}"}'])
     dev.query("CREATE SOURCE alarms (rings time, more time[]) FROM KAFKA")
 
     query = "SELECT DISTINCT rings::text, more[1] = rings FROM alarms"

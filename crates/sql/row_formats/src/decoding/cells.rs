@@ -16,7 +16,7 @@ use crate::{
         reader_schema::{ReaderColumn, ReaderContent, with_structs},
     },
 };
-use query::{Column, Result, Type, Value};
+use query::{Column, Result, Type, Value, Zone};
 use schema::json::Json;
 use std::sync::Arc;
 
@@ -121,6 +121,11 @@ impl Cells {
         }
     }
 
+    /// Whether a text for this type has times of day whose offsets must be heeded.
+    pub(super) fn converts_times(&self, kind: Type) -> bool {
+        self.times.converts_offsets && matches!(kind, Type::Time | Type::Array(Type::Time))
+    }
+
     pub(super) fn content(&self, column: usize) -> Option<&ReaderContent> {
         self.reader[column].as_ref()?.field.content.as_ref()
     }
@@ -179,8 +184,8 @@ impl Cells {
 
     pub(super) fn text_cell(&self, index: usize, text: &str) -> Result<Value> {
         let kind = self.text_kind(self.kind(index));
-        if kind == Type::Time && self.times.converts_offsets {
-            return self.read_cell(index, time_in_utc(text));
+        if self.converts_times(kind) {
+            return self.read_cell(index, times_in_utc(text, kind));
         }
 
         let counted = self.counted_time(text, kind);
@@ -226,9 +231,9 @@ impl Cells {
     }
 
     fn json_value(&self, json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
-        if self.times.converts_offsets {
+        if self.converts_times(kind) {
             match (json, kind) {
-                (Json::String(text), Type::Time) => return time_in_utc(text),
+                (Json::String(text), _) => return times_in_utc(text, kind),
                 (Json::Array(items), Type::Array(Type::Time)) => {
                     let items = items
                         .iter()
@@ -283,6 +288,24 @@ fn time_in_utc(text: &str) -> Result<Value> {
         Value::Timestamp(micros) => Value::Time(micros.rem_euclid(DAY_MICROS)),
         _ => time,
     })
+}
+
+/// Reads a `time` or a `time[]` from its text.
+fn times_in_utc(text: &str, kind: Type) -> Result<Value> {
+    if kind == Type::Time {
+        return time_in_utc(text);
+    }
+
+    let texts = parse_text(text, Type::Array(&Type::Text))?;
+    let Value::Array(items) = &texts else {
+        return parse_text(text, kind);
+    };
+    let convert = |item: &Value| match item {
+        Value::Null => Ok(Value::Null),
+        _ => time_in_utc(&item.to_text(Type::Text, &Zone::utc())),
+    };
+    let times = items.iter().map(convert).collect::<Result<_>>()?;
+    Ok(Value::array(times))
 }
 
 /// Whether a text has a date with another time than midnight.

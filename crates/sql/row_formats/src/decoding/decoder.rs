@@ -277,7 +277,7 @@ impl SourceDecoder {
         let cells = &self.cells;
         let first = self.key[0];
         if self.source.key_format == RecordFormat::Kafka {
-            if cells.kind(first) == Type::Time
+            if cells.converts_times(cells.kind(first))
                 && let Ok(text) = str::from_utf8(bytes)
             {
                 return Ok(vec![cells.text_cell(first, text)?]);
