@@ -267,12 +267,15 @@ def test_a_compacted_topic_needs_a_key_or_an_envelope(dev):
     dev.query(exported)
 
 
-def test_no_view_or_sink_reads_a_compacted_topic_by_its_bare_name(dev):
+def test_nothing_reads_a_compacted_topic_by_its_bare_name(dev):
     dev.command("topic", "create", "tenants", "--partitions=1", "--config=cleanup.policy=compact")
     send(dev, "tenants", {"city": "Bern"}, {"city": "Lyon"}, key="bob")
     dev.query("CREATE VIEW tenant_cities AS SELECT city FROM tenants")
 
     for statement in [
+        "SELECT count(*) FROM tenants",
+        "TABLE tenant_cities",
+        "CREATE TABLE public.tenant_list AS SELECT city FROM tenants",
         "CREATE MATERIALIZED VIEW tenant_count AS SELECT count(*) FROM tenants",
         "CREATE MATERIALIZED VIEW tenant_count AS SELECT count(*) FROM tenant_cities",
         "CREATE SINK tenant_copy FROM tenants INTO KAFKA (topic = 'tenant_copy')",

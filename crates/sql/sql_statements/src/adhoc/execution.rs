@@ -644,6 +644,13 @@ impl Database for Execution {
 
         if let Some(topic) = self.topics.of(&request.table) {
             self.access.caller.audit_read(topic.topic());
+            if let Some(reading) = topic.reading()
+                && let Err(refusal) = self.check_not_compacted(reading)
+                && self.is_upgrade_confirmed()
+            {
+                return Err(refusal);
+            }
+
             self.check_topic_repeats(topic.topic())?;
             return self.scan_records_of(ScannedTable::Topic(topic), request);
         }

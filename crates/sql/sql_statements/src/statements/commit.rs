@@ -314,9 +314,7 @@ pub fn define(
     if withholds_table(&view, &compiled.plan, stored.map(|it| &**it)) {
         options.skips_errors = false;
     }
-    if !view.is_frozen_table() {
-        compacted_topics::check_inputs(scope, &compiled.sources, stored.map(|it| &**it))?;
-    }
+    compacted_topics::check_inputs(scope, &compiled.sources, stored.map(|it| &**it))?;
 
     if let Some(old) = replaced.and_then(|it| it.definition()) {
         if view.has_retention() || matches!(old.kind, DefinitionKind::Retained { .. }) {

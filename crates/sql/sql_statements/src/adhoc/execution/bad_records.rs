@@ -50,7 +50,7 @@ impl Execution {
     }
 
     /// Like a materialized view, a query begins to fail at bad records when the upgrade is confirmed.
-    fn is_upgrade_confirmed(&self) -> bool {
+    pub(super) fn is_upgrade_confirmed(&self) -> bool {
         *self.is_upgrade_confirmed.get_or_init(|| {
             let commands = &self.runner.service.commands;
             if commands.confirmation().load(Relaxed) {

@@ -7,8 +7,11 @@ use super::{
 use crate::adhoc::topic_table::TopicTable;
 use parking_lot::Mutex;
 use postgres_wire::codes;
-use query::{Error, Result, Scan, ScanRequest, Table};
-use row_formats::inference::columns::Naming;
+use query::{Error, Result, Scan, ScanRequest, Table, quote_identifier};
+use row_formats::{
+    inference::columns::Naming,
+    source::undeclared::{RowRule, UndeclaredTopic},
+};
 use sql_catalog::catalog::{
     definition::ViewSource,
     record_source::RecordKind,
@@ -165,6 +168,21 @@ impl Execution {
         Ok(self.input_topic(&former)?.unwrap_or(named))
     }
 
+    /// Fails if a topic is read under its bare name, although its records replace each other. A
+    /// query would count replaced and deleted rows, and a sink would pass no deletion on.
+    pub(crate) fn check_not_compacted(&self, topic: &UndeclaredTopic) -> Result<()> {
+        // The schema `topics` asks for each record.
+        if topic.rows == RowRule::AllRecords {
+            return Ok(());
+        }
+
+        let lookup = Box::pin(self.runner.relations.sources.is_compacted(&topic.fields));
+        if self.control.wait(lookup)?? {
+            return Err(needs_source(&topic.fields.topic));
+        }
+        Ok(())
+    }
+
     /// Refuses to store a view over an undeclared topic while a rollback is possible.
     pub(super) fn check_topic_is_storable(&self, topic: &str) -> Result<()> {
         let feature = format!("a new view or sink over the undeclared topic {topic}");
@@ -186,4 +204,16 @@ impl Execution {
         }
         Ok(Box::new(RecordScan::open(table, request, self)?))
     }
+}
+
+fn needs_source(topic: &str) -> Error {
+    let message = format!(
+        "the topic {topic} is compacted, so its records replace each other, and no source declares \
+         its key"
+    );
+    let name = quote_identifier(topic);
+    Error::new(codes::NOT_IN_PREREQUISITE_STATE, message).with_hint(format!(
+        "For the present row of each key, first run CREATE SOURCE {name} (*, PRIMARY KEY (id)) FROM \
+         KAFKA, with your name for the records' keys. For a row for each record, read topics.{name}."
+    ))
 }
