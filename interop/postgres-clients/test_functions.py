@@ -98,6 +98,22 @@ def test_a_function_keeps_the_dialect_of_the_entrance_that_creates_it(dev: Dev) 
     assert "follows ksqlDB's rules" in warning
 
 
+def test_a_function_of_ksqldb_is_not_replaced_under_a_materialized_view(dev: Dev) -> None:
+    create = "CREATE OR REPLACE FUNCTION fee(n INT) RETURNS INT RETURN n * {};".format
+    ksql(dev, "/ksql", create(2))
+    dev.query("CREATE TABLE fares (n int PRIMARY KEY)")
+    dev.query("CREATE MATERIALIZED VIEW fees AS SELECT sum(fee(n)) FROM fares")
+
+    ksql(dev, "/ksql", create(2))
+    with pytest.raises(psycopg.Error, match=r"Cannot replace the function FEE.*public\.fees"):
+        dev.query(create(3))
+    assert dev.query("SELECT fee(1)") == [(2,)]
+
+    dev.query("DROP MATERIALIZED VIEW fees")
+    dev.query(create(3))
+    assert dev.query("SELECT fee(1)") == [(3,)]
+
+
 def test_the_prompt_takes_a_body_in_dollar_quotes(dev: Dev) -> None:
     script = """CREATE FUNCTION half(n numeric) RETURNS int AS $$ SELECT n / 2; $$ LANGUAGE sql;
         CREATE FUNCTION greet(s text) RETURNS text RETURN 'hello ' || s;

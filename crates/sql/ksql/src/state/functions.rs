@@ -68,12 +68,6 @@ impl KsqlState {
                     " These queries keep the earlier definition until they are replaced: {ids}."
                 );
             }
-            if *or_replace && let Some(views) = catalog.materialized_views_calling(&definition.name)
-            {
-                message += &format!(
-                    " These materialized views keep the earlier definition until they are replaced: {views}."
-                );
-            }
         }
 
         let name = statement.name().to_owned();
@@ -186,6 +180,10 @@ pub fn prepare_function(engine: &Engine, text: &str, session: &Session) -> Resul
         return Err(Error::new(message).advise("Drop or replace them first."));
     }
 
+    if action == "create" {
+        check_callers_stay_right(engine, &changed, &name)?;
+    }
+
     if action == "drop"
         && let Some(caller) = engine.postgres_caller_of(&name)
     {
@@ -203,6 +201,30 @@ pub fn prepare_function(engine: &Engine, text: &str, session: &Session) -> Resul
         creates: None,
         deletes: None,
     })))
+}
+
+/// Refuses to replace a definition of which materialized views or sinks have a copy. They would go
+/// on with that, and differ from their own queries.
+fn check_callers_stay_right(engine: &Engine, changed: &Functions, name: &str) -> Result<()> {
+    let definitions_in = |functions: &Functions| {
+        let function = functions.get(name);
+        let definitions = function.iter().flat_map(|it| it.definitions());
+        definitions.map(ToString::to_string).collect::<Vec<_>>()
+    };
+    let before = definitions_in(engine.ksql().functions());
+    let after = definitions_in(changed);
+    if before.iter().all(|it| after.contains(it)) {
+        return Ok(());
+    }
+
+    let Some(views) = engine.materialized_views_calling(name) else {
+        return Ok(());
+    };
+    let message = format!(
+        "Cannot replace the function {name}. These materialized views or sinks use it: {views}."
+    );
+    Err(Error::new(message)
+        .advise("Create the new version under another name, and replace them to call that."))
 }
 
 /// Refuses a change that breaks a view.
