@@ -105,7 +105,7 @@ def test_a_function_of_ksqldb_is_not_replaced_under_a_materialized_view(dev: Dev
     dev.query("CREATE MATERIALIZED VIEW fees AS SELECT sum(fee(n)) FROM fares")
 
     ksql(dev, "/ksql", create(2))
-    with pytest.raises(psycopg.Error, match=r"Cannot replace the function FEE.*public\.fees"):
+    with pytest.raises(errors.Error, match=r"Cannot replace the function FEE.*public\.fees"):
         dev.query(create(3))
     assert dev.query("SELECT fee(1)") == [(2,)]
 

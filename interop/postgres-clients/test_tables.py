@@ -214,6 +214,21 @@ class OwnRules(TableCase):
                 reader.execute("ROLLBACK")
                 self.assertNotEqual(reader.execute(query).fetchall(), first)
 
+    def test_a_repeatable_read_sees_one_moment_or_fails(self) -> None:
+        ours().query("CREATE TABLE b (n int); CREATE MATERIALIZED VIEW m AS SELECT sum(n) FROM a")
+        with ours().connect() as reader:
+            for first, second in [("a", "b"), ("a", "m"), ("m", "a")]:
+                reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+                reader.execute(f"TABLE {first}")
+                reader.execute(f"TABLE {second}")
+                reader.execute("COMMIT")
+
+                reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+                reader.execute(f"TABLE {first}")
+                ours().query("UPDATE a SET n = n + 1; INSERT INTO b VALUES (1)")
+                self.fails("40001", f"{first} has changed since", reader.execute, f"TABLE {second}")
+                reader.execute("ROLLBACK")
+
     def test_flush_waits_for_the_last_commit(self) -> None:
         ours().create("STREAM", "visits", "id INT")
         ours().query(

@@ -15,6 +15,7 @@ mod morsel;
 pub mod problem;
 pub mod pushdown;
 mod read_ahead;
+mod read_versions;
 mod record_decoder;
 pub mod rights_watch;
 pub mod runner;

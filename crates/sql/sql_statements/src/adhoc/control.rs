@@ -1,6 +1,9 @@
 //! Lets the thread of a statement wait for futures, take turns with others, and notice that it must
 //! end.
-use super::limits::AdHocLimits;
+use super::{
+    limits::AdHocLimits,
+    read_versions::{ReadTarget, ReadVerdict, ReadVersions, Version},
+};
 use parking_lot::Mutex;
 use postgres_wire::{QueryProgress, codes};
 use query::{Error, Result, SqlState};
@@ -60,7 +63,7 @@ pub struct Control {
     /// That of the query that has started last, until it ends.
     pub(crate) progress: Mutex<Weak<Mutex<QueryProgress>>>,
     /// The version of all that the transaction has read, if its reads must repeat.
-    read_versions: Mutex<Option<BTreeMap<ReadTarget, Vec<i64>>>>,
+    read_versions: Mutex<Option<ReadVersions>>,
     stop_reason: OnceLock<&'static str>,
     /// The thread that has last called [`Self::wait_idly`].
     idle_thread: Mutex<Option<Thread>>,
@@ -75,13 +78,6 @@ pub struct Control {
     cut_fractions: Mutex<Option<(u64, String)>>,
     /// The same for records that are read in part, by what is wrong with them.
     misfits: Mutex<BTreeMap<String, (u64, String)>>,
-}
-
-/// What a statement reads rows from.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum ReadTarget {
-    Relation(RelationId),
-    Topic(String),
 }
 
 struct Timers {
@@ -321,7 +317,7 @@ impl Control {
     pub fn set_repeatable_reads(&self, is_repeatable: bool) {
         let mut versions = self.read_versions.lock();
         if is_repeatable {
-            versions.get_or_insert_default();
+            versions.get_or_insert_default().begin_statement();
         } else {
             *versions = None;
         }
@@ -331,15 +327,11 @@ impl Control {
         self.read_versions.lock().is_some()
     }
 
-    /// Returns `false` if reads must repeat, and the first one has had another version.
-    pub(super) fn note_read(&self, target: ReadTarget, version: &[i64]) -> bool {
+    pub(super) fn note_read(&self, target: ReadTarget, version: Version) -> ReadVerdict {
         let mut versions = self.read_versions.lock();
-        let Some(versions) = versions.as_mut() else {
-            return true;
-        };
-
-        let first = versions.entry(target).or_insert_with(|| version.to_vec());
-        first.as_slice() == version
+        versions
+            .as_mut()
+            .map_or(ReadVerdict::Repeats, |it| it.note(target, version))
     }
 
     pub(super) fn count_cut_fraction(&self, message: String) {

@@ -43,20 +43,18 @@ impl Execution {
         match &relation.kind {
             RelationKind::Table(table) => {
                 let draft = self.rows_to_scan(table)?;
-                let state = draft.snapshot().state();
-                let version = [state.partitions[0].end, i64::from(state.version)];
-                self.check_relation_repeats(relation, &version)?;
+                self.check_relation_repeats(relation)?;
                 Ok(draft.rows(table.codec_for(draft.snapshot())))
             }
             RelationKind::Source(source) => {
                 self.require_setting("ksql.query.pull.table.scan.enabled")?;
                 let snapshot = self.source_snapshot(relation.id, &source.rows)?;
-                self.check_relation_repeats(relation, &snapshot.extent.ends)?;
+                self.check_relation_repeats(relation)?;
                 Ok(snapshot.keyed_rows.expect("a source with a copy has a key"))
             }
             RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {
                 let snapshot = self.snapshot(relation.id)?;
-                self.check_relation_repeats(relation, &[snapshot.end])?;
+                self.check_relation_repeats(relation)?;
                 Ok(snapshot.rows)
             }
             RelationKind::Sink(_) => unreachable!("no query finds an unlisted view"),

@@ -55,8 +55,7 @@ impl Execution {
             .decoder(source)?
             .reading(columns);
         let extent = self.source_snapshot(relation.id, source)?.extent;
-        let version = [&extent.starts[..], &extent.ends[..]].concat();
-        self.check_relation_repeats(relation, &version)?;
+        self.check_relation_repeats(relation)?;
 
         let mut buffer = Reservation::default();
         self.reserve(&mut buffer, BUFFER_BYTES)?;

@@ -375,7 +375,10 @@ impl Execution {
             .lock()
             .as_ref()
             .is_some_and(|all| !all.contains(&id));
-        if awaited.is_none() && !lacks_session_writes {
+
+        // A view that lags would be at an earlier moment than the transaction's other reads.
+        let must_be_current = self.control.has_repeatable_reads();
+        if awaited.is_none() && !lacks_session_writes && !must_be_current {
             return Ok(());
         }
 
