@@ -288,6 +288,48 @@ def test_doctor_names_what_the_confirmation_stops(tmp_path: Path) -> None:
     dev.stop()
 
 
+def test_stored_totals_stop_skipping_at_the_confirmation(tmp_path: Path) -> None:
+    def pay(dev: Dev, *amounts: float) -> None:
+        dev.produce("fees", [json.dumps({"cents": it}) for it in amounts])
+
+    def has_note(dev: Dev) -> bool:
+        return any("share" in it and "lack its failing rows" in it for it in findings(dev))
+
+    database = start_postgres()
+    define = f"""CREATE OR REPLACE SINK share
+        FROM (SELECT 1 AS id, sum(100 / cents::int) AS n FROM dues GROUP BY 1)
+        INTO JDBC (url = '{database.url}'{{}})"""
+    dev = LastingDev(OLD, tmp_path)
+    dev.command("topic", "create", "fees", "--partitions", 1)
+    pay(dev, 10)
+    dev.query("CREATE MATERIALIZED VIEW fee_sum AS SELECT sum(cents) FROM fees")
+    dev.query("CREATE SOURCE dues (cents numeric) FROM KAFKA (topic = 'fees')")
+    dev.query(define.format(""))
+    dev.stop()
+
+    dev = LastingDev(MAINSTEM, tmp_path)
+    pay(dev, 0, 50)
+    dev.query("FLUSH share")
+    assert database.query("SELECT n FROM share") == [(12,)]
+    until(lambda: has_note(dev))
+
+    dev.command("upgrade", "confirm")
+    until(lambda: not has_note(dev))
+    pay(dev, 0.25, 100)
+    with pytest.raises(psycopg.Error, match="has not delivered all rows"):
+        dev.query("FLUSH share")
+    assert "division by zero" in str(dev.query("SHOW SINK share"))
+    assert database.query("SELECT n FROM share") == [(12,)]
+    with pytest.raises(psycopg.Error, match="do not fit their columns"):
+        read(dev, "fee_sum")
+
+    dev.query(define.format(", on_error = 'skip'"))
+    dev.query("FLUSH share")
+    assert database.query("SELECT n FROM share") == [(13,)]
+    dev.stop()
+    database.stop()
+
+
 def test_a_view_converts_itself_before_the_confirmation(
     cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
 ) -> None:

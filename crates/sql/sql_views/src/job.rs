@@ -59,6 +59,9 @@ pub struct ViewJob {
     pub is_frozen: bool,
     /// Whether failing rows are a warning for its readers, and not an error.
     pub skips_errors: bool,
+    /// Set if it skips errors and feeds the table of a connector. Earlier releases did that unasked,
+    /// which ends when the upgrade is confirmed.
+    pub connector_choice: Option<SkipChoice>,
     /// Is set once no release can come back that would forget withheld changes.
     pub is_upgrade_confirmed: Arc<AtomicBool>,
     /// Set for a sink of upserts.
@@ -129,6 +132,14 @@ impl ViewJob {
         match &self.destination {
             Destination::View(_) => None,
             Destination::Sink(sink) => Some(sink),
+        }
+    }
+
+    /// Whether a row that fails now is only a warning.
+    pub(crate) fn only_warns(&self) -> bool {
+        match &self.connector_choice {
+            Some(skips) if self.is_upgrade_confirmed.load(Relaxed) => skips(),
+            _ => self.skips_errors,
         }
     }
 
@@ -398,6 +409,8 @@ impl From<Vec<Value>> for EncodedRow {
 pub enum Fault {
     /// They get a warning.
     Skipped,
+    /// Its row lacks a value, or has a cut one. They fail once the upgrade is confirmed.
+    Inexact,
     /// They fail until the row is corrected, or the record is skipped at its declared source.
     Bad,
     /// They fail.

@@ -583,7 +583,7 @@ impl Sources {
             code: SqlState::DATA_EXCEPTION.0.to_owned(),
             message: format!("rows of {topic} have values that SQL cannot read"),
             count,
-            is_warning: self.job.skips_errors,
+            is_warning: self.job.only_warns(),
         });
         failure_change(
             &FailureOrigin::RejectedRecords.key(name.as_bytes()),
@@ -602,7 +602,7 @@ impl Sources {
         if key.starts_with(&[FAILURE]) {
             let mut failure: Option<Failure> = value.map(serde_json::from_slice).transpose()?;
             if let Some(failure) = &mut failure {
-                failure.is_warning |= self.job.skips_errors;
+                failure.is_warning |= self.job.only_warns();
             }
             let name = [format!("{}/", place.source).as_bytes(), key].concat();
             let origin = if key.starts_with(&FailureOrigin::LateRows.key(&[])) {
@@ -675,7 +675,12 @@ impl Sources {
     /// Tells the readers of the view. They may have no right to the source, so it quotes nothing.
     fn report(&mut self, fault: Fault, records: BadRecords, exchange: &mut Exchange) {
         let state = &mut self.states[records.source];
-        let is_warning = fault != Fault::Rejected || self.job.skips_errors;
+        let fails = match fault {
+            Fault::Skipped | Fault::Bad => false,
+            Fault::Inexact => self.job.withholds_results(),
+            Fault::Rejected => true,
+        };
+        let is_warning = !fails || self.job.only_warns();
         let (origin, count) = if is_warning {
             (FailureOrigin::SkippedRecords, &mut state.skipped)
         } else {

@@ -467,7 +467,7 @@ impl Sink for StageSink<'_> {
                     code,
                     message,
                     count,
-                    is_warning: self.job.skips_errors,
+                    is_warning: self.job.only_warns(),
                 };
                 self.failure_change(failure, row)
             }

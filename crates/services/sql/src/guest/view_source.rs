@@ -191,6 +191,10 @@ pub(crate) fn decoder(request: &DecoderRequest) -> Result<Box<dyn RowDecoder>, B
         filter,
         scanner,
         has_cut_fraction,
+        misfit: match request.source.kind {
+            RecordKind::InferredStream => Fault::Inexact,
+            RecordKind::Stream | RecordKind::Table | RecordKind::Topic => Fault::Skipped,
+        },
         keys: keys.transpose()?,
         scanned_key: None,
         parts: parts.transpose()?,
@@ -215,6 +219,8 @@ struct SourceDecoder {
     row: Vec<Value>,
     scanner: RowScanner,
     has_cut_fraction: Arc<AtomicBool>,
+    /// The fault of a row with a value that does not fit its column.
+    misfit: Fault,
     /// Set for a table.
     keys: Option<SourceReader>,
     /// The key of the current record, if the scanner has read it.
@@ -292,7 +298,7 @@ impl SourceDecoder {
         };
         Ok(Decoded {
             row,
-            fault: has_misfits.then_some(Fault::Skipped),
+            fault: has_misfits.then_some(self.misfit),
         })
     }
 

@@ -48,12 +48,15 @@ async fn publishes_partial_result(relations: &Relations, view: &Relation) -> boo
     let Some(definition) = view.definition() else {
         return false;
     };
-    if definition.plan.emits() || view.feeds_connector() || view.has_chosen_skipping() {
+    let stops_already = view.feeds_connector() && !definition.skips_errors;
+    if definition.plan.emits() || stops_already || view.has_chosen_skipping() {
         return false;
     }
 
     let status = Box::pin(relations.views.status(definition)).await;
-    let has_lost_numbers = status.unfit_values > 0 && !definition.formats.has_exact_values;
+    // A connector reads the result log, which has all numbers.
+    let has_exact_values = definition.formats.has_exact_values || view.feeds_connector();
+    let has_lost_numbers = status.unfit_values > 0 && !has_exact_values;
     status.failing_rows > 0 || has_lost_numbers
 }
 

@@ -34,7 +34,7 @@ use sql_relations::{
     views::{define::retention, run::service::Goal},
 };
 use sql_runtime::{commands::objects, context::erasure::Deadline, rights::read_only::check_topic};
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 use web::Operation;
 
 const QUERY_LIMIT: &str = "ksql.query.persistent.active.limit";
@@ -246,15 +246,30 @@ fn allows_exact_values(
 
 /// Whether a failing row must stop the table that a connector makes of a sink's query.
 ///
-/// A stored sink that skips is not rebuilt for this.
+/// A stored sink that skips is not rebuilt for this. Its workers stop doing so by themselves when
+/// the upgrade is confirmed.
 fn withholds_table(view: &Relation, plan: &ViewPlan, stored: Option<&Relation>) -> bool {
-    let skips_by_default = |old: &Relation| {
-        !old.has_chosen_skipping() && old.definition().is_some_and(|it| it.skips_errors)
-    };
     let keeps_skipping =
         stored.is_some_and(|old| old.query.text == view.query.text && skips_by_default(old));
 
     view.feeds_connector() && !plan.emits() && !view.has_chosen_skipping() && !keeps_skipping
+}
+
+fn skips_by_default(sink: &Relation) -> bool {
+    !sink.has_chosen_skipping() && sink.definition().is_some_and(|it| it.skips_errors)
+}
+
+/// Returns the definition that a statement replaces, with what its workers do about errors. So the
+/// choice to skip them is an edit, which also ends the errors that those have reported.
+fn running_definition(scope: &Scope<'_>, old: &Relation, new: &Relation) -> Option<Definition> {
+    let mut definition = old.definition()?.clone();
+
+    let is_confirmed = scope.client.service.commands.confirmation().load(Relaxed);
+    let feeds_table = old.feeds_connector() && !definition.plan.emits();
+    if is_confirmed && feeds_table && skips_by_default(old) && new.has_chosen_skipping() {
+        definition.skips_errors = false;
+    }
+    Some(definition)
 }
 
 /// `make` returns the definition with its warnings. For a plan, it creates no topic.
@@ -357,7 +372,7 @@ pub fn define(
         options,
         is_frozen: view.is_frozen_table(),
         previous: previous
-            .and_then(|it| it.definition().cloned())
+            .and_then(|it| running_definition(scope, it, &view))
             .map(Arc::new),
         dropped_at_ms: committed.dropped.get(&topic).map(|(_, time_ms)| *time_ms),
         topic,

@@ -139,7 +139,7 @@ impl Publisher {
                 .iter()
                 .any(|it| failed_record(key) == Some(it));
         }
-        failure.is_warning |= job.skips_errors;
+        failure.is_warning |= job.only_warns();
         self.note_error(key, !failure.is_warning, context)?;
         Ok(context.put(&staged_key, &failure_change(key, Some(&detailed)))?)
     }

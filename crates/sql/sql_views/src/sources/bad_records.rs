@@ -108,7 +108,7 @@ impl Sources {
 
     fn is_skipped(&self, records: &BadRecords) -> bool {
         let job = &self.job;
-        job.skips_errors || job.has_chosen_skipping() || (job.is_skipped)(records)
+        job.only_warns() || job.has_chosen_skipping() || (job.is_skipped)(records)
     }
 
     /// Sets or deletes the error of a source. Like a warning, it quotes nothing.

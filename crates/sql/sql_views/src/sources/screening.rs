@@ -62,7 +62,7 @@ impl Sources {
 
         // The operators count the errors that get no name.
         let named = &mut self.states[place.source].named_errors;
-        if self.job.skips_errors || *named >= MAX_NAMED_ERRORS {
+        if self.job.only_warns() || *named >= MAX_NAMED_ERRORS {
             return Ok(Some(row));
         }
         *named += 1;

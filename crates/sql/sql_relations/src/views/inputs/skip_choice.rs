@@ -48,20 +48,32 @@ impl SkipDecisions {
 
 /// Returns `None` unless it is a sink of upserts.
 pub(crate) fn skip_choice(context: &ViewContext, view: &Definition) -> Option<SkipChoice> {
-    if !matches!(view.kind, DefinitionKind::Upserts { .. }) {
-        return None;
-    }
+    matches!(view.kind, DefinitionKind::Upserts { .. }).then(|| present_choice(context, view))
+}
 
+/// Returns `None` unless it skips errors, and feeds the table of a connector.
+pub(crate) fn connector_choice(context: &ViewContext, view: &Definition) -> Option<SkipChoice> {
+    let feeds_table = matches!(
+        view.kind,
+        DefinitionKind::View {
+            connector: Some(_),
+            ..
+        }
+    );
+    (feeds_table && view.skips_errors).then(|| present_choice(context, view))
+}
+
+fn present_choice(context: &ViewContext, view: &Definition) -> SkipChoice {
     let engine = Arc::clone(&context.engine);
     let id = view.id.clone();
-    Some(Box::new(move || sink_skips(&engine.current(), &id)))
+    Box::new(move || sink_skips(&engine.current(), &id))
 }
 
 /// Whether the definition with this id is that of a sink whose statement has chosen to skip.
 pub(crate) fn sink_skips(engine: &Engine, id: &str) -> bool {
     let relations = engine.objects().relations.values();
     relations
-        .filter(|it| (it.is_kafka_sink() || it.emits()) && it.has_chosen_skipping())
+        .filter(|it| (it.is_kafka_sink() || it.feeds_connector() || it.emits()) && it.has_chosen_skipping())
         .any(|sink| sink.definitions().any(|it| it.id == id))
 }
 
