@@ -9,7 +9,7 @@ import pytest
 from timed_fixtures import flushed, statuses
 
 
-def test_a_view_shares_no_trunk_with_a_column_that_it_does_not_read(dev):
+def test_a_member_of_a_family_fails_only_for_its_own_columns(dev):
     def write(person, **row):
         dev.produce("people", [f"{person}|{json.dumps(row)}"], "-K", "|")
 
@@ -19,12 +19,23 @@ def test_a_view_shares_no_trunk_with_a_column_that_it_does_not_read(dev):
     for name in ["first", "second", "third"]:
         dev.query(f"CREATE MATERIALIZED VIEW {name}_of_both AS SELECT max(age + pay) FROM people")
     dev.query("CREATE MATERIALIZED VIEW payroll AS SELECT sum(pay) FROM people")
-    assert "family" in statuses(dev.addresses["sql"])["third_of_both"]
+    found = statuses(dev.addresses["sql"])
+    assert found["payroll"]["family"]["group"] == found["third_of_both"]["family"]["group"]
 
     write(2, age=30.5, pay=90)
     assert flushed(dev, "payroll") == [(100,)]
     with pytest.raises(psycopg.DataError, match="do not fit their source"):
         flushed(dev, "third_of_both")
+
+    write(2, age=31, pay=90)
+    assert flushed(dev, "third_of_both") == [(121,)]
+
+    write(3, age="old", pay=5)
+    with pytest.raises(psycopg.DataError, match="do not fit their source"):
+        flushed(dev, "third_of_both")
+    dev.query("ALTER SOURCE people SKIP BAD RECORDS")
+    assert flushed(dev, "third_of_both") == [(121,)]
+    assert flushed(dev, "payroll") == [(105,)]
 
 
 def test_a_timestamp_converts_an_offset_to_utc(dev):

@@ -145,11 +145,20 @@ def test_a_total_without_windows_has_every_row(dev):
         "CREATE MATERIALIZED VIEW all_beats AS SELECT count(*), count(at) AS timed FROM beats"
     )
     send(dev, "beats", [("a", 9000), ("a", 1)])
+    dev.query("CREATE MATERIALIZED VIEW beaters AS SELECT count(who) FROM beats")
     dev.produce("beats", ['{"who": "a"}'])
 
     dev.query("FLUSH all_beats")
     assert dev.query("TABLE public.all_beats") == [(3, 2)]
     assert dev.query("SHOW LATE ROWS FROM all_beats") == []
+
+    # Only a view that reads the time needs one that fits.
+    dev.produce("beats", ['{"who": "a", "at": "soon"}'])
+    dev.query("FLUSH beaters")
+    assert dev.query("TABLE public.beaters") == [(4,)]
+    with pytest.raises(psycopg.DataError, match="do not fit their source"):
+        dev.query("FLUSH all_beats")
+    dev.query("DROP MATERIALIZED VIEW all_beats")
 
 
 def test_pairs_leave_at_once_and_are_not_late_for_a_following_window(dev):

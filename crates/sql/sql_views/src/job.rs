@@ -30,6 +30,8 @@ pub struct ViewJob {
     pub plan: ViewPlan,
     /// One for each source of the plan. A branch has only the log of its trunk.
     pub sources: Vec<JobSource>,
+    /// The topic of each source of its query. A branch reads them through its trunk.
+    pub source_topics: Vec<String>,
     /// The number in its markers.
     pub generation: u64,
     /// The generation since which its columns, its key and its formats are the same.

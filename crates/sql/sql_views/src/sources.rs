@@ -111,7 +111,8 @@ impl Sources {
             });
         }
 
-        states.resize(job.sources.len(), SourceState::default());
+        // A branch also counts the bad records of each source of its trunk.
+        states.resize(job.source_topics.len().max(1), SourceState::default());
         Ok(Self {
             job: Arc::clone(job),
             worker: context.number(),
@@ -672,6 +673,12 @@ impl Sources {
         exchange.add(owner as u32, place.source, &upsert.to_bytes(), 1);
     }
 
+    /// Returns its number in the keys of failures. A branch also passes on those of its trunk, whose
+    /// only worker has the number 0.
+    fn reporter(&self) -> u32 {
+        if self.job.is_branch() { 1 } else { self.worker }
+    }
+
     /// Tells the readers of the view. They may have no right to the source, so it quotes nothing.
     fn report(&mut self, fault: Fault, records: BadRecords, exchange: &mut Exchange) {
         let state = &mut self.states[records.source];
@@ -693,12 +700,12 @@ impl Sources {
             message: format!(
                 "records do not fit their columns, last at offset {} of {}-{}; a query of that \
                  source says why",
-                records.last_offset, self.job.sources[records.source].topic, records.partition
+                records.last_offset, self.job.source_topics[records.source], records.partition
             ),
             count: *count,
             is_warning,
         };
-        let key = origin.key(format!("{}/{}", records.source, self.worker).as_bytes());
+        let key = origin.key(format!("{}/{}", records.source, self.reporter()).as_bytes());
         exchange.add_result(&failure_change(&key, Some(&failure)));
     }
 }

@@ -1,6 +1,30 @@
 //! Lets the scan of a stream read a further column, or one less, in a plan that is placed already.
-use super::{Content, StepKind};
+use super::{Content, StepKind, ViewPlan};
 use query::algebra::Operation;
+
+impl ViewPlan {
+    /// Whether it reads the column of a stream with this index, and no step uses that. So it is with
+    /// the time of a watermark that closes nothing.
+    pub fn ignores_column(&self, source: usize, column: usize) -> bool {
+        let columns = &self.sources()[source].columns;
+        let Some(position) = columns.iter().position(|it| *it == column) else {
+            return false;
+        };
+        let position = position + usize::from(self.takes_origins(source));
+
+        let steps = &self.0.layout.steps;
+        let uses_column = |reader: &usize| match &steps[*reader].kind {
+            StepKind::Compute(operation) => operation.named_columns().contains(&position),
+            _ => true,
+        };
+        let scan = StepKind::Compute(Operation::Scan(source));
+        let mut scans = (0..steps.len()).filter(|it| steps[*it].kind == scan);
+        scans.all(|step| {
+            let readers = self.0.projecting_readers(step);
+            readers.is_some_and(|all| !all.iter().any(uses_column))
+        })
+    }
+}
 
 impl Content {
     /// Returns the steps that see the columns of a step where it has them, unless one of those would

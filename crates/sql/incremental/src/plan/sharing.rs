@@ -207,6 +207,33 @@ impl ViewPlan {
         let last = self.0.layout.steps.last();
         last.is_some_and(|step| matches!(step.kind, StepKind::Share(_)))
     }
+
+    /// For a trunk: returns the columns of a table that no join compares. It only passes them on.
+    pub fn passed_columns(&self, table: usize) -> Vec<usize> {
+        let mut slots_of_steps = Vec::<Vec<Slot>>::new();
+        let mut compared = BTreeSet::new();
+        for step in &self.0.layout.steps {
+            let inputs = Vec::from_iter(step.inputs.iter().map(|it| &slots_of_steps[*it][..]));
+            if let StepKind::Compute(Operation::Join(join)) = &step.kind {
+                for key in &join.keys {
+                    compared.extend([0, 1].map(|side| inputs[side][key.columns[side]]));
+                }
+            }
+
+            // Columns get another order only after the last join.
+            let slots = match step.kind {
+                StepKind::Compute(Operation::Scan(scanned)) => {
+                    output_slots(self.sources(), &JoinTree::Table(scanned))
+                }
+                _ => inputs.concat(),
+            };
+            slots_of_steps.push(slots);
+        }
+
+        let mut columns = self.sources()[table].columns.clone();
+        columns.retain(|it| !compared.contains(&slot(table, *it)));
+        columns
+    }
 }
 
 /// Collects the steps of a trunk or of a branch.

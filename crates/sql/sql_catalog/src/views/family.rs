@@ -14,10 +14,7 @@ use crate::{
     engine::Engine,
 };
 use incremental::{BranchColumns, SharedPart, Source, ViewPlan};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 use web::Operation;
 
 /// A family starts by itself only with a view that has so many related ones.
@@ -165,12 +162,6 @@ impl<'a> Candidate<'a> {
         })
     }
 
-    /// Whether it reads each column that a view or a trunk reads of a declared source. A value that
-    /// does not fit such a column fails a trunk, and thus all its members.
-    pub fn reads_source_columns_of(&self, other: &Definition) -> bool {
-        source_columns(other).is_subset(&source_columns(self.view))
-    }
-
     /// A database can change any column, or put a NaN into it. That must stop only its readers.
     fn reads_required_columns(&self, trunk: &Definition) -> bool {
         let mut tables = trunk
@@ -236,18 +227,6 @@ impl<'a> Candidate<'a> {
     }
 }
 
-/// Returns the topic and the name of each column that a view reads of a declared source.
-fn source_columns(view: &Definition) -> BTreeSet<(&str, &str)> {
-    let mut columns = BTreeSet::new();
-    for (source, read) in view.sources.iter().zip(view.plan.sources()) {
-        if matches!(source, ViewSource::Topic(_)) {
-            let names = read.columns.iter().map(|it| &read.table.columns[*it].name);
-            columns.extend(names.map(|name| (source.topic(), name.as_str())));
-        }
-    }
-    columns
-}
-
 /// Returns the table of a source, if that follows a database.
 pub fn captured(source: &ViewSource) -> Option<&TableInput> {
     match source {
@@ -258,8 +237,10 @@ pub fn captured(source: &ViewSource) -> Option<&TableInput> {
 
 /// Returns where a generation must expect the placeholders of its trunk.
 pub fn branch_columns(view: &Definition) -> query::Result<BranchColumns> {
-    let has_placeholders =
-        |source: &ViewSource| captured(source).is_some_and(|it| !it.optional_columns.is_empty());
+    let has_placeholders = |source: &ViewSource| {
+        matches!(source, ViewSource::Topic(_))
+            || captured(source).is_some_and(|it| !it.optional_columns.is_empty())
+    };
     let Some(trunk) = view
         .trunk()
         .filter(|it| it.sources.iter().any(has_placeholders))

@@ -2,6 +2,7 @@
 pub(super) mod budget;
 pub(crate) mod event_time;
 pub(super) mod lookups;
+pub(super) mod optional_columns;
 pub(super) mod output_limits;
 pub(super) mod rejected_records;
 pub(super) mod skip_choice;

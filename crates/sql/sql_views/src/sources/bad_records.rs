@@ -77,7 +77,7 @@ impl Sources {
         place: Place<'_>,
         exchange: &mut Exchange,
     ) -> Result<()> {
-        let mut records = BadRecords {
+        let records = BadRecords {
             source: place.source,
             partition: place.partition,
             last_offset: place.record.offset,
@@ -91,19 +91,57 @@ impl Sources {
                 offset: place.record.offset,
             });
         }
-        if fault != Fault::Bad || !self.job.withholds_results() || self.is_skipped(&records) {
+
+        if fault == Fault::Bad {
+            self.add_bad_records(key_of(decoded), records, exchange);
+        } else {
             self.report(fault, records, exchange);
-            return Ok(());
+        }
+        Ok(())
+    }
+
+    /// For a branch: follows the rows of its trunk that lack a value of a bad record. Their count is
+    /// negative when they go, as after a correction.
+    pub(super) fn note_bad_rows(&mut self, rows: BadRecords, exchange: &mut Exchange) {
+        let id = format!("record {}@{}", rows.partition, rows.last_offset);
+        if rows.count > 0 {
+            self.add_bad_records(Some(id), rows, exchange);
+            return;
         }
 
-        // The text of a key is JSON, so it differs from the id of each partition.
-        let bad = &mut self.states[place.source].bad;
-        let key = key_of(decoded).filter(|_| bad.len() < MAX_BAD_KEYS);
-        let id = key.unwrap_or_else(|| format!("partition {}", place.partition));
-        records.count += bad.get(&id).map_or(0, |earlier| earlier.count);
+        let bad = &mut self.states[rows.source].bad;
+        let Some(known) = bad.get_mut(&id) else {
+            return;
+        };
+        known.count += rows.count;
+        if known.count <= 0 {
+            bad.remove(&id);
+        }
+        self.report_bad_records(rows.source, exchange);
+    }
+
+    /// `key` identifies them for a correction.
+    fn add_bad_records(
+        &mut self,
+        key: Option<String>,
+        mut records: BadRecords,
+        exchange: &mut Exchange,
+    ) {
+        if !self.job.withholds_results() || self.is_skipped(&records) {
+            self.report(Fault::Skipped, records, exchange);
+            return;
+        }
+
+        // The text of a primary key is JSON, so it differs from the id of each partition.
+        let bad = &mut self.states[records.source].bad;
+        let key = key.filter(|_| bad.len() < MAX_BAD_KEYS);
+        let id = key.unwrap_or_else(|| format!("partition {}", records.partition));
+        if let Some(earlier) = bad.get(&id) {
+            records.count += earlier.count;
+            records.last_offset = records.last_offset.max(earlier.last_offset);
+        }
         bad.insert(id, records);
-        self.report_bad_records(place.source, exchange);
-        Ok(())
+        self.report_bad_records(records.source, exchange);
     }
 
     fn is_skipped(&self, records: &BadRecords) -> bool {
@@ -114,7 +152,7 @@ impl Sources {
     /// Sets or deletes the error of a source. Like a warning, it quotes nothing.
     fn report_bad_records(&self, source: usize, exchange: &mut Exchange) {
         let bad = &self.states[source].bad;
-        let topic = &self.job.sources[source].topic;
+        let topic = &self.job.source_topics[source];
         let failure = bad.values().next().map(|example| Failure {
             code: SqlState::DATA_EXCEPTION.0.to_owned(),
             message: format!(
@@ -125,7 +163,7 @@ impl Sources {
             is_warning: false,
         });
 
-        let key = bad_records_key(source, self.worker);
+        let key = bad_records_key(source, self.reporter());
         exchange.add_result(&failure_change(&key, failure.as_ref()));
     }
 }

@@ -4,6 +4,7 @@ use crate::{
     encoding::Area,
     error::{Error, Result},
     exchange::{Exchange, unpack},
+    report::BadRecords,
     results::{Failure, ROW, ResultChange, failure_change},
     stages::Stage,
     store::Context,
@@ -90,6 +91,21 @@ impl Sources {
             MissingValue::Unreadable(topic) => topic,
             MissingValue::ChangedColumn(name) => {
                 return Err(table::Error::ChangedColumn(name.to_string()).into());
+            }
+            MissingValue::BadRecord {
+                topic,
+                partition,
+                offset,
+            } => {
+                let mut topics = self.job.source_topics.iter();
+                let rows = BadRecords {
+                    source: topics.position(|it| **it == *topic).ok_or(Error::Damaged)?,
+                    partition,
+                    last_offset: offset,
+                    count: weight,
+                };
+                self.note_bad_rows(rows, exchange);
+                return Ok(());
             }
         };
 

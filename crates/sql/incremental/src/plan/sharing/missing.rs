@@ -20,21 +20,44 @@ pub enum MissingValue {
     Unreadable(Arc<str>),
     /// The column with this name was dropped, or has another type.
     ChangedColumn(Arc<str>),
+    /// The record of a declared source has a value that does not fit this column.
+    BadRecord {
+        /// The source's topic.
+        topic: Arc<str>,
+        /// The record's partition.
+        partition: i32,
+        /// Its offset there.
+        offset: i64,
+    },
 }
 
 impl MissingValue {
-    /// Returns a value that no table of a database source has, because it reads `regclass` as text.
+    /// Returns a value that no source has, because none has a column of the type `regclass`.
     pub fn into_placeholder(self) -> Value {
         match self {
             Self::Unreadable(topic) => Value::Object(0, topic),
             Self::ChangedColumn(name) => Value::Object(1, name),
+            Self::BadRecord {
+                topic,
+                partition,
+                offset,
+            } => Value::Object(2, format!("{partition} {offset} {topic}").into()),
         }
     }
 
     fn of(value: &Value) -> Option<Self> {
         match value {
             Value::Object(0, topic) => Some(Self::Unreadable(Arc::clone(topic))),
-            Value::Object(_, name) => Some(Self::ChangedColumn(Arc::clone(name))),
+            Value::Object(1, name) => Some(Self::ChangedColumn(Arc::clone(name))),
+            Value::Object(_, place) => {
+                let (partition, rest) = place.split_once(' ')?;
+                let (offset, topic) = rest.split_once(' ')?;
+                Some(Self::BadRecord {
+                    topic: topic.into(),
+                    partition: partition.parse().ok()?,
+                    offset: offset.parse().ok()?,
+                })
+            }
             _ => None,
         }
     }

@@ -56,24 +56,13 @@ impl ViewCreator<'_> {
 
         // A predecessor that runs alone is about to go, and so is no reason for a trunk.
         let predecessor = previous.filter(|it| it.family().is_some());
-        let mut others = Vec::from_iter(relatives.definitions().chain(predecessor));
-        if wanted.is_none() {
-            // Unasked, no view may come to fail for a column that it does not read.
-            others.retain(|it| {
-                it.trunk()
-                    .is_none_or(|trunk| candidate.reads_source_columns_of(trunk))
-            });
-        }
+        let others = Vec::from_iter(relatives.definitions().chain(predecessor));
         let sibling = self.latest_sibling(&candidate, &others, relatives).await?;
 
         // Only a new trunk needs them, and finding them takes an analysis of each plan.
         let mut related = Vec::<Candidate<'_>>::new();
         if sibling.is_none() {
             related.extend(others.iter().filter_map(|it| candidate.related(it)));
-        }
-
-        if wanted.is_none() {
-            related.retain(|it| candidate.reads_source_columns_of(it.view));
         }
 
         let mut spare = SpareColumns::new();

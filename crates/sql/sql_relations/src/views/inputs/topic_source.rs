@@ -1,4 +1,5 @@
 //! Lets the workers of a view read a relation of `CREATE SOURCE`, or an undeclared topic.
+use super::optional_columns::OptionalColumns;
 use client::partition_for_key;
 use query::Value;
 use row_formats::decoding::decoder::{
@@ -12,12 +13,20 @@ use streams::{BoxError, InputRecord};
 #[derive(Clone)]
 pub(crate) struct TopicDecoder {
     pub decoder: Arc<SourceDecoder>,
+    pub optional_columns: Option<Arc<OptionalColumns>>,
     pub partitions: usize,
 }
 
 impl RowDecoder for TopicDecoder {
     fn decode(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, BoxError> {
-        let change = self.decoder.decode(partition, record)?;
+        let mut change = self.decoder.decode(partition, record)?;
+        if change.row.is_err()
+            && let Some(optional) = &self.optional_columns
+            && let Some(row) = optional.row(partition, record)?
+        {
+            change.row = Ok(Some(row));
+        }
+
         let fault = match &change.row {
             Ok(_) => None,
             // No total of a stream lacks a row because of a tombstone.

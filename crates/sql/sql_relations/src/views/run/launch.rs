@@ -5,6 +5,7 @@ use crate::views::{
     inputs::{
         budget,
         event_time::{create_late_topics, event_time_job},
+        optional_columns::OptionalColumns,
         output_limits,
         rejected_records::rejection_job,
         skip_choice::{connector_choice, skip_check, skip_choice, source_names},
@@ -16,7 +17,7 @@ use crate::views::{
 use client::TopicPartition;
 use incremental::ChunkCache;
 use query::{Result, Value};
-use row_formats::view_topic::codec::PublicCodec;
+use row_formats::{decoding::decoder::SourceDecoder, view_topic::codec::PublicCodec};
 use sql_catalog::{
     catalog::{
         definition::{Definition, DefinitionKind, ViewSource, WantedView},
@@ -158,11 +159,12 @@ fn job(
             }
             ViewSource::Topic(source) => {
                 let registry = context.environment.host.registry.as_ref();
-                let columns = &view.plan.sources()[source_index].columns;
-                let mut decoder = wait
-                    .decoder(source, registry)?
-                    .reading(columns)
-                    .preferring_keys_until(context.commands.confirmation());
+                let open = |columns: &[usize]| -> Result<SourceDecoder> {
+                    let decoder = wait.decoder(source, registry)?.reading(columns);
+                    Ok(decoder.preferring_keys_until(context.commands.confirmation()))
+                };
+
+                let mut decoder = open(&view.plan.sources()[source_index].columns)?;
                 if view.passes_records_of(source_index) {
                     decoder = decoder.ignoring_new_fields();
                 }
@@ -170,8 +172,16 @@ fn job(
                     .services
                     .source_findings
                     .watch(source, decoder.findings());
+
+                let optional_columns = OptionalColumns::of(
+                    &view.plan,
+                    (source_index, source),
+                    context.commands.confirmation(),
+                    open,
+                )?;
                 let decoder = TopicDecoder {
                     decoder: Arc::new(decoder),
+                    optional_columns: optional_columns.map(Arc::new),
                     partitions: extent.ends.len().max(1),
                 };
                 SourceFormat::Records(Box::new(move || Ok(Box::new(decoder.clone()))))
@@ -259,6 +269,7 @@ fn job(
         skipped_records: view.skipped_records.clone(),
         plan: view.plan.clone(),
         sources,
+        source_topics: view.extents.iter().map(|it| it.topic.clone()).collect(),
         generation: view.marker_generation(),
         layout: view.layout,
         topic: view.topic.as_str().into(),
