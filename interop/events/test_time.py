@@ -161,6 +161,24 @@ def test_a_total_without_windows_has_every_row(dev):
     dev.query("DROP MATERIALIZED VIEW all_beats")
 
 
+def test_a_filter_has_every_row(dev):
+    source(dev, "steps")
+    query = "SELECT at FROM steps WHERE who = 'a'"
+    dev.query(f"CREATE MATERIALIZED VIEW own_steps AS {query}")
+    dev.query(f"CREATE MATERIALIZED VIEW kept_steps WITH (retention = '7 days') AS {query}")
+    dev.query("""CREATE MATERIALIZED VIEW daily_steps AS
+        SELECT count(*) FROM kept_steps GROUP BY date_bin('1 day', at, '2000-01-01')""")
+
+    for seconds in [(10, 50), (10, 20)]:
+        send(dev, "steps", [("a", it) for it in seconds])
+        dev.query("FLUSH own_steps; FLUSH daily_steps")
+
+    for view in ["own_steps", "kept_steps"]:
+        found = dev.query(f"SELECT at FROM public.{view} ORDER BY 1")
+        assert [second_of(at) for (at,) in found] == [10, 10, 20, 50]
+    assert dev.query("TABLE public.daily_steps") == [(4,)]
+
+
 def test_pairs_leave_at_once_and_are_not_late_for_a_following_window(dev):
     pairs = """SELECT o.who, o.at, p.who IS NOT NULL AS is_paid FROM orders o {} payments p
         ON p.who = o.who AND p.at BETWEEN o.at AND o.at + INTERVAL '1 hour'"""

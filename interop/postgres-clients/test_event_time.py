@@ -808,7 +808,7 @@ def test_a_late_row_of_avro_is_listed(dev: Dev, tmp_path: Path) -> None:
         "CREATE SOURCE readings (ts timestamp, WATERMARK FOR ts AS ts) FROM KAFKA (format = 'avro')"
     )
 
-    create(dev, "punctual", "TABLE readings")
+    create(dev, "punctual", "SELECT DISTINCT ts FROM readings")
     [late] = dev.query("SHOW LATE ROWS FROM punctual")
     assert json.loads(late[5]) == {"ts": "1970-01-01 00:00:01"}
 

@@ -151,15 +151,14 @@ def test_a_view_equals_the_batch(year: Year, postgres: Server, name: str) -> Non
     assert_same(found, expected, name)
 
 
-@pytest.mark.parametrize("name", ["q0", "q5"])
-def test_each_late_row_is_kept_once(year: Year, name: str) -> None:
+def test_each_late_row_is_kept_once(year: Year) -> None:
     bids = year.sources["bids"]
-    late = [place for place, _ in late_rows(year, name, bids)]
+    late = [place for place, _ in late_rows(year, "q5", bids)]
     assert late
-    assert statuses(year.server.http)[name]["lateRows"] == len(late) == len(set(late))
+    assert statuses(year.server.http)["q5"]["lateRows"] == len(late) == len(set(late))
 
-    # Only a view with windows has results that are still open for an overdue row.
-    assert name != "q0" or set(late) == bids.overdue.keys()
+    # A view without windows closes nothing.
+    assert late_rows(year, "q0", bids) == []
 
 
 @pytest.mark.parametrize("name", BOUNDED)

@@ -106,7 +106,7 @@ pub fn compile(
     plan: &PlanOptions<'_>,
 ) -> query::Result<ViewPlan> {
     let with_rules = |rules| compile_with(rules, sql, catalog, options, plan);
-    let optimized = with_rules(Rules::SmallState);
+    let optimized = with_rules(Rules::OpenResults);
 
     // No optimization may make a plan too large, or cost the result its key, as a cast can.
     let is_final = match &optimized {

@@ -115,6 +115,9 @@ pub enum Rules {
     /// the partners of an interval join by their time, and follows watermarks through the calendar.
     /// Only these let the time be a value, and keep the casts that a wider column would need.
     SmallState,
+    /// Forgets how many copies a row of the result has only if some operator frees state too. For
+    /// that alone, a filter would have to leave out the rows that come after their watermark.
+    OpenResults,
 }
 
 /// Parses and binds a query, and translates it. Needs [`STACK_BYTES`](crate::STACK_BYTES).
@@ -194,9 +197,12 @@ fn translate_for(
         (nodes, sources) = early_aggregation::rewrite(nodes, sources, &mut planner.evaluator);
         expiry::find_intervals(&mut nodes, calendar);
     }
+
+    let result_expiry = expiry::plan(&mut nodes, &sources, calendar);
+    let frees_state = nodes.iter().any(|node| !node.expiries.is_empty());
     Ok(Graph {
         result_time: None,
-        result_expiry: expiry::plan(&mut nodes, &sources, calendar),
+        result_expiry: result_expiry.filter(|_| frees_state || rules < Rules::OpenResults),
         nodes,
         sources,
         columns: description.columns,

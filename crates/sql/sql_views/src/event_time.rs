@@ -31,7 +31,11 @@ use incremental::{
 };
 use query::{SqlState, Value};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Instant,
+};
 use streams::{InputRecord, WorkerContext, WorkerInput};
 
 /// After a failed listing, the thread is left to other queries for so many times as long.
@@ -240,7 +244,9 @@ impl EventTime {
         };
         let clock = self.clocks.entry(source).or_default();
         let can_close = self.open_windows.can_close(source);
-        if !can_close && self.job.counts_rows_in_any_order() {
+        let is_passed_on = self.open_windows.are_left_to_readers()
+            && self.job.is_upgrade_confirmed.load(Relaxed);
+        if is_passed_on || (!can_close && self.job.counts_rows_in_any_order()) {
             clock.note(arrival, &timed.rules);
             return Some(0);
         }

@@ -16,6 +16,8 @@ pub struct OpenWindows {
     frontiers: Vec<Vec<Frontier>>,
     /// For each source, the windows of `HOP`, if its time closes nothing else.
     hops: Vec<Option<Hop>>,
+    /// Whether any operator forgets rows.
+    frees_state: bool,
     evaluator: RowEvaluator,
 }
 
@@ -30,6 +32,11 @@ impl OpenWindows {
     /// Whether the watermark of a source closes any result, or frees any state.
     pub fn can_close(&self, source: usize) -> bool {
         !self.frontiers[source].is_empty()
+    }
+
+    /// Whether watermarks only pass through to its readers, which know what they have closed.
+    pub fn are_left_to_readers(&self) -> bool {
+        !self.frees_state
     }
 
     /// Whether a watermark leaves all windows open that a row of a source with this time is in.
@@ -77,6 +84,7 @@ impl ViewPlan {
             hops: (0..self.sources().len())
                 .map(|source| self.hop_of(source))
                 .collect(),
+            frees_state: self.0.layout.steps.iter().any(|it| !it.expiries.is_empty()),
             evaluator: self.evaluator(usize::MAX),
         }
     }

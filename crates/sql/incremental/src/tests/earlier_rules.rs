@@ -32,6 +32,16 @@ fn a_plan_that_no_rule_has_changed_is_the_same_in_each_version() {
 }
 
 #[test]
+fn a_filter_closes_nothing_but_a_stored_one_keeps_its_state() {
+    let sql = "SELECT t, n FROM asks WHERE n > 0";
+    let stored = stored_by(Rules::SmallState, sql);
+    let plans = Database::default().plans_after(slice::from_ref(&stored), sql);
+
+    assert!(!plans.fresh.open_windows().can_close(0));
+    assert!(plans.for_stored_state.unwrap().runs_like(&stored));
+}
+
+#[test]
 fn an_edit_keeps_the_state_of_an_earlier_release() {
     let stored = stored_by(Rules::EarlyReduction, TOTALS);
     let edited = TOTALS.replace("sum(e.id)", "sum(e.id) + 1");

@@ -183,8 +183,8 @@ fn only_the_latest_neighbours_of_each_key_stay() {
 #[test]
 fn a_lookup_keeps_only_its_table() {
     check(
-        "SELECT t, k FROM asks LEFT JOIN (SELECT generate_series(1, 9) k) \
-         FOR SYSTEM_TIME AS OF PROCTIME() d ON k < 9 * n",
+        "SELECT t, count(k) FROM asks LEFT JOIN (SELECT generate_series(1, 9) k) \
+         FOR SYSTEM_TIME AS OF PROCTIME() d ON k < 9 * n GROUP BY 1",
         28,
     );
 }
