@@ -111,6 +111,20 @@ def test_a_column_that_returns_prices_only_later_events(pg: Source) -> None:
     sql.run(f"DROP MATERIALIZED VIEW {view}")
 
 
+def test_an_event_does_not_overtake_a_migration(pg: Source) -> None:
+    sql, sink = pg.platform, f"{pg.name}_sent"
+    sql.run(f"CREATE SINK {sink} FROM ({prepare_rates(pg)}) INTO KAFKA (topic = '{sink}')")
+    pay_again(pg)
+    sql.run(f"FLUSH {sink}")
+
+    # Neither a row nor a FLUSH tells the source of the migration.
+    pg.run("ALTER TABLE orders DROP rate, ADD rate numeric(4, 3) DEFAULT 7")
+    pay_again(pg)
+    query = f"SELECT rate::numeric FROM topics.{sink} ORDER BY rowoffset"
+    until("the second event", lambda: len(sql.run(query)) == 2)
+    assert sql.run(query) == [("1.000",), ("7.000",)]
+
+
 def test_each_payment_finds_its_order(source: Source) -> None:
     prepare(source)
     define(source)

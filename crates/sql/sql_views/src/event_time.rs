@@ -19,7 +19,7 @@
 use super::{
     exchange::{Exchange, PUBLISHER},
     job::{SourceFormat, ViewJob},
-    lookup_wait::{LookupWait, RequestCatchUp, Verdict},
+    lookup_wait::{EarlyVerdict, LookupWait, RequestCatchUp, Verdict},
     report::Report,
     results::{Failure, FailureOrigin, failure_change},
     settling::{Settling, SourceWriters},
@@ -244,8 +244,8 @@ impl EventTime {
         };
         let clock = self.clocks.entry(source).or_default();
         let can_close = self.open_windows.can_close(source);
-        let is_passed_on = self.open_windows.are_left_to_readers()
-            && self.job.is_upgrade_confirmed.load(Relaxed);
+        let is_passed_on =
+            self.open_windows.are_left_to_readers() && self.job.is_upgrade_confirmed.load(Relaxed);
         if is_passed_on || (!can_close && self.job.counts_rows_in_any_order()) {
             clock.note(arrival, &timed.rules);
             return Some(0);
@@ -328,16 +328,46 @@ impl EventTime {
             return false;
         };
 
-        match self.lookup_wait.poll(request) {
+        let is_draining = self.job.sink().is_some_and(|it| it.is_draining);
+        match self.lookup_wait.poll(request, is_draining) {
             Verdict::Wait => return true,
             Verdict::Covered => {}
-            Verdict::Confirmed => {
-                self.lookup_ends = None;
-                self.needs_new_ends |= worker != PUBLISHER;
-            }
+            Verdict::Confirmed => self.forget_lookup_ends(worker),
             Verdict::Unconfirmed => exchange.add_result(&self.lookup_wait.warning(worker)),
         }
         false
+    }
+
+    /// Whether the next event of an input must stay in its topic until its database has responded.
+    pub(crate) fn must_leave_unread(&self, input: &WorkerInput<'_>) -> bool {
+        self.asks_early_for(input) && self.lookup_wait.is_uncovered(input)
+    }
+
+    /// Asks the databases for such events. Must be called between two epochs.
+    pub(crate) fn confirm_unread_events(&mut self, task: &WorkerContext<'_>) -> EarlyVerdict {
+        let Some(request) = &self.job.event_time.request_catch_up else {
+            return EarlyVerdict::Covered;
+        };
+
+        let inputs = Vec::from_iter(task.sources.iter().filter(|it| self.asks_early_for(it)));
+        let verdict = self
+            .lookup_wait
+            .poll_early(request, &inputs, task.wall_time());
+        if verdict == EarlyVerdict::Confirmed {
+            self.forget_lookup_ends(task.number());
+        }
+        verdict
+    }
+
+    fn asks_early_for(&self, input: &WorkerInput<'_>) -> bool {
+        let topic = &*input.partition().topic;
+        self.waiting_topics.iter().any(|it| it == topic) && self.job.plan.emits()
+    }
+
+    /// The tables have grown since their ends were listed.
+    fn forget_lookup_ends(&mut self, worker: u32) {
+        self.lookup_ends = None;
+        self.needs_new_ends |= worker != PUBLISHER;
     }
 
     /// Takes the times of all workers at the first barrier, also that of a partial epoch.

@@ -2,7 +2,12 @@
 //!
 //! A program commits an order, and then sends its payment. So a request to the database's source
 //! that is made after the payment was written also covers the order.
+//!
+//! A sink must emit each event that it has read, also if a migration has outdated its table. So it
+//! asks before it reads, and an event that comes after a migration stays in its topic for the next
+//! generation. A view asks afterwards, and so does a sink that must read to some offset.
 use super::{
+    control::Phase,
     event_time::Ends,
     report::Report,
     results::{Failure, FailureOrigin, failure_change},
@@ -10,7 +15,7 @@ use super::{
 use client::TopicPartition;
 use query::SqlState;
 use std::mem::take;
-use streams::InputRecord;
+use streams::{InputRecord, WorkerInput};
 use table::results::UNCONFIRMED_LOOKUPS;
 
 /// How far the sources are with a request.
@@ -20,6 +25,8 @@ pub enum CatchUp {
     Pending,
     /// The same, but events must not wait any longer.
     Overdue,
+    /// They have responded, but a migration has changed a column that the lookups read.
+    Outdated,
     /// The tables have all that was committed before the request.
     Done,
 }
@@ -40,6 +47,31 @@ enum Request {
     Abandoned(CatchUpProgress),
 }
 
+/// A request for events that are still in their topics.
+struct EarlyRequest {
+    progress: CatchUpProgress,
+    /// It covers the events before these.
+    ends: Ends,
+    began_ms: i64,
+    /// How many events the report counts for it.
+    reported_events: i64,
+}
+
+/// How far a sink is with the events that it has yet to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EarlyVerdict {
+    /// It may read all that it has fetched.
+    Covered,
+    Wait,
+    /// The same, and its report has changed.
+    ReportWait,
+    /// It may read them, and must then read the tables to their present ends.
+    Confirmed,
+}
+
+/// A shorter wait is not worth a commit.
+const REPORT_AFTER_MS: i64 = 1000;
+
 /// What becomes of the events that were read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -55,6 +87,7 @@ pub(crate) enum Verdict {
 #[derive(Default)]
 pub(crate) struct LookupWait {
     request: Request,
+    early_request: Option<EarlyRequest>,
     /// Where the topics ended in the last epoch, and so before the next request.
     pub listed_ends: Ends,
     /// The events before these need no further request. So a backlog is read at full speed.
@@ -67,15 +100,20 @@ pub(crate) struct LookupWait {
 }
 
 impl LookupWait {
-    pub(crate) fn restore(&mut self, report: &Report, accepted_ms: i64) {
+    pub(crate) fn restore(&mut self, report: &Report, phase: Phase, accepted_ms: i64) {
         self.accepted_ms = report.lookups_accepted_ms;
         self.wanted_acceptance_ms = accepted_ms;
-        self.waiting_events = report.waiting_lookups;
         self.unconfirmed_events = report.unconfirmed_lookups;
+
+        // In any other phase, the report counts only events that are still in their topics.
+        if phase == Phase::Reading {
+            self.waiting_events = report.waiting_lookups;
+        }
     }
 
     pub(crate) fn add_to(&self, report: &mut Report) {
-        report.waiting_lookups = self.waiting_events;
+        let unread_events = self.early_request.as_ref().map(|it| it.reported_events);
+        report.waiting_lookups = self.waiting_events + unread_events.unwrap_or(0);
         report.unconfirmed_lookups = self.unconfirmed_events;
         report.lookups_accepted_ms = self.accepted_ms;
     }
@@ -94,8 +132,85 @@ impl LookupWait {
         matches!(self.request, Request::Awaited(_))
     }
 
+    /// Whether the next event of an input needs a request, for which it may still wait.
+    pub(crate) fn is_uncovered(&self, input: &WorkerInput<'_>) -> bool {
+        let covered = self.covered_ends.get(input.partition()).copied();
+        !matches!(self.request, Request::Abandoned(_))
+            && input
+                .next_offset()
+                .is_some_and(|it| it >= covered.unwrap_or(0))
+    }
+
+    /// Must be called between the epochs of a sink, with the inputs that have its events.
+    pub(crate) fn poll_early(
+        &mut self,
+        request: &RequestCatchUp,
+        inputs: &[&WorkerInput<'_>],
+        now_ms: i64,
+    ) -> EarlyVerdict {
+        let uncovered = inputs.iter().filter(|it| self.is_uncovered(it));
+        let events = uncovered.map(|it| it.waiting() as i64).sum::<i64>();
+        let Some(mut early) = self.early_request.take() else {
+            if events == 0 {
+                return EarlyVerdict::Covered;
+            }
+            self.early_request = Some(self.request_early(request, inputs, now_ms));
+            return EarlyVerdict::Wait;
+        };
+
+        match (early.progress)() {
+            CatchUp::Done => {
+                self.cover(early.ends);
+                EarlyVerdict::Confirmed
+            }
+            CatchUp::Overdue => {
+                self.request = Request::Abandoned(early.progress);
+                EarlyVerdict::Covered
+            }
+            CatchUp::Pending | CatchUp::Outdated => {
+                let is_long = now_ms - early.began_ms >= REPORT_AFTER_MS;
+                let verdict = if is_long && early.reported_events != events {
+                    early.reported_events = events;
+                    EarlyVerdict::ReportWait
+                } else {
+                    EarlyVerdict::Wait
+                };
+                self.early_request = Some(early);
+                verdict
+            }
+        }
+    }
+
+    fn request_early(
+        &self,
+        request: &RequestCatchUp,
+        inputs: &[&WorkerInput<'_>],
+        now_ms: i64,
+    ) -> EarlyRequest {
+        let mut ends = self.listed_ends.clone();
+        for input in inputs {
+            let end = ends.entry(input.partition().clone()).or_default();
+            *end = input.waiting_end().unwrap_or(0).max(*end);
+        }
+
+        EarlyRequest {
+            progress: request(),
+            ends,
+            began_ms: now_ms,
+            reported_events: 0,
+        }
+    }
+
+    fn cover(&mut self, ends: Ends) {
+        for (at, end) in ends {
+            let covered = self.covered_ends.entry(at).or_default();
+            *covered = end.max(*covered);
+        }
+    }
+
     /// Must be called when an epoch's events are read, and again while it says to wait.
-    pub(crate) fn poll(&mut self, request: &RequestCatchUp) -> Verdict {
+    /// `is_draining` says that a later generation waits for the end of this epoch.
+    pub(crate) fn poll(&mut self, request: &RequestCatchUp, is_draining: bool) -> Verdict {
         if self.waiting_events == 0 {
             return Verdict::Covered;
         }
@@ -108,13 +223,14 @@ impl LookupWait {
             Request::Abandoned(_) | Request::None => request(),
         };
         match progress() {
-            CatchUp::Pending => {
+            CatchUp::Outdated if is_draining => self.abandon(progress),
+            CatchUp::Pending | CatchUp::Outdated => {
                 self.request = Request::Awaited(progress);
                 Verdict::Wait
             }
             CatchUp::Overdue => self.abandon(progress),
             CatchUp::Done => {
-                self.covered_ends.clone_from(&self.listed_ends);
+                self.cover(self.listed_ends.clone());
                 self.waiting_events = 0;
                 Verdict::Confirmed
             }

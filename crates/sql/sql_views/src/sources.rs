@@ -112,7 +112,7 @@ impl Sources {
         }
 
         // A branch also counts the bad records of each source of its trunk.
-        states.resize(job.source_topics.len().max(1), SourceState::default());
+        states.resize(job.source_topics.len(), SourceState::default());
         Ok(Self {
             job: Arc::clone(job),
             worker: context.number(),
@@ -312,7 +312,10 @@ impl Sources {
                 let keeps_moment = should_end && !self.is_behind(index, inputs);
                 journal.may_read(index, inputs, keeps_moment)
             }
-            None => !(should_end && self.may_end(index, inputs)),
+            None => {
+                let should_end = should_end || self.event_time.must_leave_unread(&inputs[index]);
+                !(should_end && self.may_end(index, inputs))
+            }
         }
     }
 

@@ -36,6 +36,7 @@ use super::{
     exchange::{Barrier, Exchange, PUBLISHER, unpack},
     growth::Growth,
     job::{JobSource, SourceFormat, ViewJob},
+    lookup_wait::EarlyVerdict,
     sources::Sources,
     stages::Stage,
     store::{Context, Store},
@@ -155,7 +156,7 @@ impl Epochs {
             .event_time
             .restore(&control.clocks, context.task.wall_time());
         let lookup_wait = &mut sources.event_time.lookup_wait;
-        lookup_wait.restore(&control.report, latest.lookups_accepted_ms);
+        lookup_wait.restore(&control.report, control.phase, latest.lookups_accepted_ms);
         let watermarks = sources.event_time.watermarks(&control.barrier.times);
         for stage in &mut stages {
             stage.subtask.set_watermarks(&watermarks);
@@ -421,6 +422,14 @@ impl Epochs {
         }
 
         let now = context.task.wall_time();
+        let for_database = match self.sources.event_time.confirm_unread_events(context.task) {
+            EarlyVerdict::Covered => None,
+            EarlyVerdict::Wait => Some(now + DATABASE_INTERVAL_MS),
+            // Later events may have come meanwhile, which need a further request.
+            EarlyVerdict::Confirmed => Some(now),
+            EarlyVerdict::ReportWait => return Turn::Worked,
+        };
+
         let for_timeout = self.control.give_up_unreachable_moment(now);
         let for_tick = self.follow_ticks(context.task);
         let due = if std::mem::take(&mut self.owes_coverage) {
@@ -431,7 +440,8 @@ impl Epochs {
         let for_purge = self.next_purging_epoch_ms();
         let due = due.into_iter().chain(for_purge).min();
         if due.is_none_or(|due| due > now) {
-            return Turn::Waits(due.into_iter().chain(for_tick).chain(for_timeout).min());
+            let times = [due, for_tick, for_timeout, for_database];
+            return Turn::Waits(times.into_iter().flatten().min());
         }
 
         let deletion = self.next_deletion();

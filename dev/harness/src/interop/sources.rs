@@ -15,6 +15,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "test_mysql_locks.py::test_no_lock_is_requested_beside_a_long_query[process]",
         "test_meanings.py::test_a_new_label_reaches_views_and_prepared_queries",
         "test_flushes.py::test_webhooks_and_manifests_survive_a_power_cut",
+        "test_lookups.py::test_an_event_does_not_overtake_a_migration",
         "test_lookups.py::test_each_payment_finds_its_order[pg]",
         "test_key_order.py::test_each_kind_of_key_is_copied_whole",
         "test_alterations.py::test_a_source_goes_on_with_another_password",

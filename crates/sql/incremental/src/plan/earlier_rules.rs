@@ -10,7 +10,8 @@ use super::{EditTerms, PlanOptions, ViewPlan, compile, compile_with};
 use query::{Catalog, Options, Result, SqlState, algebra::Rules};
 
 /// The newest comes first.
-pub(super) const EARLIER_RULES: [Rules; 3] = [Rules::SmallState, Rules::EarlyReduction, Rules::Original];
+pub(super) const EARLIER_RULES: [Rules; 3] =
+    [Rules::SmallState, Rules::EarlyReduction, Rules::Original];
 
 /// The ways in which a plan can take over the state of a stored one, the best first.
 const FITS: [fn(&ViewPlan, &ViewPlan) -> bool; 4] = [

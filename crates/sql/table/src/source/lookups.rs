@@ -5,7 +5,7 @@
 //! | key | value |
 //! |---|---|
 //! | `request` | nothing |
-//! | `response` | JSON: the offset before which all requests are met, and the tables that are held |
+//! | `response` | JSON: the offset before which all requests are met, the tables that are held, and the versions of those that were migrated |
 //!
 //! After it has seen a request, the source notes where the database's log ends, and responds when
 //! it has published that much. Responses are not in the journal, where each would cost a
@@ -23,7 +23,10 @@ use client::{
     producer::Config,
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 const REQUEST_KEY: &[u8] = b"request";
@@ -51,7 +54,18 @@ pub struct LookupRequests {
 #[derive(Default, Serialize, Deserialize)]
 struct Response {
     requests: LookupRequests,
-    held: BTreeSet<TableId>,
+    #[serde(flatten)]
+    tables: LookupTables,
+}
+
+/// What a reader must know of the tables before it looks rows up.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct LookupTables {
+    /// Those that stay at an earlier moment, because the source reads them again.
+    pub held: BTreeSet<TableId>,
+    /// The number of the latest description of each table that has several.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub versions: BTreeMap<TableId, u32>,
 }
 
 /// The reader's end. After an error, a new one must take its place.
@@ -73,9 +87,8 @@ impl LookupClient {
         }))
     }
 
-    /// Waits until the journal has all that the database has committed by now. Returns the tables
-    /// that stay at an earlier moment, because the source reads them again.
-    pub async fn catch_up(&mut self) -> Result<BTreeSet<TableId>> {
+    /// Waits until the journal has all that the database has committed by now.
+    pub async fn catch_up(&mut self) -> Result<LookupTables> {
         let offset = append(&self.producer, &self.tail.log, REQUEST_KEY, b"").await?;
         if offset < self.tail.position {
             return Err(self.tail.log.shortened());
@@ -83,12 +96,12 @@ impl LookupClient {
 
         loop {
             let record = self.tail.next(RESPONSE_KEY).await?;
-            let Response { requests, held } =
+            let Response { requests, tables } =
                 from_json(record.value.as_deref().unwrap_or_default())?;
             if requests.topic_id == self.tail.log.topic.id
                 && (offset + 1..=record.offset).contains(&requests.end)
             {
-                return Ok(held);
+                return Ok(tables);
             }
         }
     }
@@ -136,9 +149,16 @@ impl LookupServer {
 
     /// Says that a published moment has all that the database had committed at some requests.
     pub fn respond(&self, requests: LookupRequests, moment: &Moment) {
-        let held = moment.tables.iter().filter(|(_, it)| it.held_at.is_some());
-        let held = held.map(|(id, _)| id.clone()).collect();
-        self.responses.send_replace(Response { requests, held });
+        let mut tables = LookupTables::default();
+        for (id, state) in &moment.tables {
+            if state.held_at.is_some() {
+                tables.held.insert(id.clone());
+            }
+            if state.version > 1 && state.error.is_none() {
+                tables.versions.insert(id.clone(), state.version);
+            }
+        }
+        self.responses.send_replace(Response { requests, tables });
     }
 }
 

@@ -4,14 +4,11 @@ use query::{Error, Result};
 use sql_catalog::catalog::errors::system_error;
 use sql_runtime::cluster::brokers::NOT_READY;
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{Arc, Weak},
     time::Instant,
 };
-use table::{
-    TableId,
-    source::{LookupClient, lookup_topic},
-};
+use table::source::{LookupClient, LookupTables, lookup_topic};
 use tokio::sync::Mutex;
 
 /// The sources that the views of this server ask, by their journals.
@@ -46,15 +43,15 @@ pub(crate) struct SharedSource {
 struct RoundTrip {
     client: LookupClient,
     began: Instant,
-    held: BTreeSet<TableId>,
+    tables: LookupTables,
 }
 
 impl SharedSource {
-    /// Waits for the response to a request after `since`, and returns the tables that are held.
-    pub(crate) async fn catch_up(&self, since: Instant) -> Result<BTreeSet<TableId>> {
+    /// Waits for the response to a request after `since`.
+    pub(crate) async fn catch_up(&self, since: Instant) -> Result<LookupTables> {
         let mut last = self.last.lock().await;
         if let Some(shared) = last.as_ref().filter(|it| it.began > since) {
-            return Ok(shared.held.clone());
+            return Ok(shared.tables.clone());
         }
 
         let mut client = match last.take() {
@@ -62,13 +59,13 @@ impl SharedSource {
             None => self.connect().await?,
         };
         let began = Instant::now();
-        let held = client.catch_up().await.map_err(system_error)?;
+        let tables = client.catch_up().await.map_err(system_error)?;
         *last = Some(RoundTrip {
             client,
             began,
-            held: held.clone(),
+            tables: tables.clone(),
         });
-        Ok(held)
+        Ok(tables)
     }
 
     async fn connect(&self) -> Result<LookupClient> {

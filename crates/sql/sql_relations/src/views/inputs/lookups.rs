@@ -22,6 +22,7 @@ use table::TableId;
 use tokio::{runtime::Handle, sync::watch, time::sleep};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+const CATALOG_INTERVAL: Duration = Duration::from_millis(25);
 /// With a `lookup_timeout`, events wait at most so long for a source that cannot be asked. It may be starting.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -74,6 +75,7 @@ pub(crate) fn request_catch_up(context: &ViewContext, view: &Definition) -> Opti
     let shared = |journal: &str| context.lookup_sources.get(context.cluster(), journal);
     let lookups = Arc::new(ViewLookups {
         id: view.id.clone(),
+        generation: view.generation,
         engine: Arc::clone(&context.engine),
         writers: Weak::clone(&context.writers),
         sources: tables
@@ -89,6 +91,7 @@ pub(crate) fn request_catch_up(context: &ViewContext, view: &Definition) -> Opti
 /// What the lookups of one view wait for.
 struct ViewLookups {
     id: String,
+    generation: u64,
     engine: Arc<SharedEngine>,
     writers: Weak<dyn WriterDirectory>,
     sources: Vec<(Arc<SharedSource>, BTreeSet<TableId>)>,
@@ -118,7 +121,7 @@ impl ViewLookups {
     async fn keep_asking(&self, began: Instant, progress: &watch::Sender<CatchUp>) {
         let mut first_failure = None;
         let mut is_logged = false;
-        while let Err(error) = Box::pin(self.catch_up(began)).await {
+        while let Err(error) = Box::pin(self.confirm(began, progress)).await {
             if first_failure.get_or_insert_with(Instant::now).elapsed() >= FAILURE_TIMEOUT {
                 if !std::mem::replace(&mut is_logged, true) {
                     tracing::warn!(view = self.id, "a lookup cannot ask its database: {error}");
@@ -132,13 +135,27 @@ impl ViewLookups {
         progress.send_replace(CatchUp::Done);
     }
 
-    async fn catch_up(&self, began: Instant) -> Result<()> {
+    async fn confirm(&self, began: Instant, progress: &watch::Sender<CatchUp>) -> Result<()> {
         for (source, tables) in &self.sources {
-            let mut since = began;
-            while !source.catch_up(since).await?.is_disjoint(tables) {
-                since = Instant::now();
+            let mut response = source.catch_up(began).await?;
+            while !response.held.is_disjoint(tables) {
+                let since = Instant::now();
                 sleep(RETRY_INTERVAL).await;
+                response = source.catch_up(since).await?;
             }
+
+            response.versions.retain(|id, _| tables.contains(id));
+            while !self.knows_versions(&response.versions) {
+                sleep(CATALOG_INTERVAL).await;
+            }
+        }
+
+        // A migration changes no row, so the workers would find values that the database has lost.
+        while self.is_outdated() {
+            if *progress.borrow() == CatchUp::Pending {
+                progress.send_replace(CatchUp::Outdated);
+            }
+            sleep(RETRY_INTERVAL).await;
         }
 
         for topic in &self.views {
@@ -147,6 +164,42 @@ impl ViewLookups {
             writers.until_written(topic).await?;
         }
         Ok(())
+    }
+
+    /// Whether the catalog has followed the migrations of some tables so far.
+    fn knows_versions(&self, versions: &BTreeMap<TableId, u32>) -> bool {
+        if versions.is_empty() {
+            return true;
+        }
+
+        let engine = self.engine.current();
+        let mut tables = engine.objects().stored_tables();
+        tables.all(|(_, table)| {
+            let latest = versions.get(&table.id);
+            latest.is_none_or(|it| table.versions.number() >= *it)
+        })
+    }
+
+    /// Whether a migration has outdated the view, or one through which it reads a table.
+    fn is_outdated(&self) -> bool {
+        let engine = self.engine.current();
+        let objects = engine.objects();
+
+        let mut definitions = objects.relations.values().flat_map(|it| it.definitions());
+        let own = definitions.find(|it| it.id == self.id && it.generation == self.generation);
+        if own.is_some_and(|it| objects.has_outdated_lookup(it)) {
+            return true;
+        }
+
+        let between = self
+            .views
+            .iter()
+            .filter_map(|topic| objects.by_topic(topic));
+        let below = objects.with_inputs(between.map(|it| &**it).collect());
+        below
+            .values()
+            .filter_map(|it| it.definition())
+            .any(|it| objects.is_outdated(it))
     }
 
     async fn until_timeout(&self, began: Instant) {

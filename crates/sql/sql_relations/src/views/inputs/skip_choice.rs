@@ -73,7 +73,9 @@ fn present_choice(context: &ViewContext, view: &Definition) -> SkipChoice {
 pub(crate) fn sink_skips(engine: &Engine, id: &str) -> bool {
     let relations = engine.objects().relations.values();
     relations
-        .filter(|it| (it.is_kafka_sink() || it.feeds_connector() || it.emits()) && it.has_chosen_skipping())
+        .filter(|it| {
+            (it.is_kafka_sink() || it.feeds_connector() || it.emits()) && it.has_chosen_skipping()
+        })
         .any(|sink| sink.definitions().any(|it| it.id == id))
 }
 

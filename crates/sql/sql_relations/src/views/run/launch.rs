@@ -175,7 +175,7 @@ fn job(
 
                 let optional_columns = OptionalColumns::of(
                     &view.plan,
-                    (source_index, source),
+                    (source_index, &**source),
                     context.commands.confirmation(),
                     open,
                 )?;

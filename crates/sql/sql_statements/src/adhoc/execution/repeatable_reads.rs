@@ -122,7 +122,8 @@ impl Execution {
             "could not serialize access, because {what} has changed since this transaction first \
              read it"
         );
-        Error::new(codes::SERIALIZATION_FAILURE, message)
-            .with_hint("Run the transaction again, read all in one statement, or use READ COMMITTED.")
+        Error::new(codes::SERIALIZATION_FAILURE, message).with_hint(
+            "Run the transaction again, read all in one statement, or use READ COMMITTED.",
+        )
     }
 }
