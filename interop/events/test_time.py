@@ -139,6 +139,27 @@ def test_a_row_counts_in_those_of_its_windows_that_are_open(dev):
     assert len(dev.query("SHOW LATE ROWS FROM hopping")) == 1
 
 
+def test_it_does_so_after_a_union_a_lookup_and_the_removal_of_duplicates(dev):
+    source(dev, "legs")
+    source(dev, "laps")
+    dev.query("CREATE TABLE runners (who text PRIMARY KEY); INSERT INTO runners VALUES ('a')")
+    rows = """SELECT at FROM (TABLE legs UNION ALL TABLE laps) moves
+        JOIN runners FOR SYSTEM_TIME AS OF PROCTIME() USING (who)"""
+    firsts = "SELECT DISTINCT ON (extract(epoch FROM at)) at FROM ({}) timed".format
+    query = """WITH r AS ({}) SELECT window_end, count(*) AS n
+        FROM HOP(r, at, '1 minute', '3 minutes') GROUP BY 1""".format
+    dev.query(f"CREATE MATERIALIZED VIEW running WITH (workers = 2) AS {query(rows)}")
+    sink(dev, "ran", query(firsts(rows)) + CLOSE)
+    send(dev, "legs", [("a", it) for it in (10, 70, 20, 9000)])
+    send(dev, "laps", [("a", 9000)])
+
+    expected = [(60, 1), (120, 3), (180, 3), (240, 1)]
+    assert [(second_of(it["window_end"]), it["n"]) for it in output(dev, "ran")] == expected
+    dev.query("FLUSH running")
+    found = dev.query("SELECT * FROM public.running ORDER BY 1 LIMIT 4")
+    assert [(second_of(end), n) for end, n in found] == expected
+
+
 def test_a_total_without_windows_has_every_row(dev):
     source(dev, "beats")
     dev.query(

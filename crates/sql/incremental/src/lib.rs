@@ -28,6 +28,7 @@
 
 mod change;
 mod chunks;
+mod closed_windows;
 mod coverage;
 mod host;
 mod index;

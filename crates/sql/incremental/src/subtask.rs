@@ -30,6 +30,7 @@ pub use refill::KeptRows;
 use crate::{
     BranchColumns, GroupDeletion, MissingValue, Screen, ViewPlan, Watermarks,
     change::{BUFFER_BYTES, Change, consolidate, decode_row},
+    closed_windows::ClosedWindows,
     host::{Error, Output, Progress, Result, Sink, State},
     operators::{self, Context, FAILURES, Operator, split_address},
     plan::StepKind,
@@ -83,9 +84,8 @@ pub struct StreamRow {
 
 impl StreamRow {
     fn into_change(self) -> Change {
-        let mut change = Change::new(self.values, 1);
-        change.cursor.count = self.closed_windows;
-        change
+        let count = u32::try_from(self.closed_windows).unwrap_or(u32::MAX);
+        Change::new(ClosedWindows(count).mark(self.values), 1)
     }
 }
 

@@ -271,6 +271,11 @@ impl EventTime {
             .with_schema_ids_in_front(false, timed.has_schema_ids)
             .value;
         self.late.push((late, value));
+
+        // An earlier release would take the mark of such a row for a column.
+        if !self.job.is_upgrade_confirmed.load(Relaxed) {
+            return None;
+        }
         self.open_windows
             .closed_before_open(source, time_micros?, limit?)
     }

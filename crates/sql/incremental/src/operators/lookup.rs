@@ -9,6 +9,7 @@ use crate::{
         BUFFER_BYTES, ByteMap, Change, Cursor, ENTRY_BYTES, Row, bytes_of, decode_fields, encoded,
         multiply,
     },
+    closed_windows::ClosedWindows,
     host::{Progress, Result, State},
     ordered_rows::OrderedRows,
     pending::Pending,
@@ -112,6 +113,7 @@ impl Lookup {
     }
 
     fn pair(&self, mut left: Change, context: &mut Context<'_>) -> Result<()> {
+        let closed = ClosedWindows::take_from(&mut left.row);
         let group = self.partners.group(&left.row, &self.key_columns[LEFT]);
         let end = after_prefix(&group);
         let mut partners = Scan::range(group.max(left.cursor.key.clone()), end);
@@ -124,18 +126,19 @@ impl Lookup {
                 .satisfies(&self.join.conditions, &mut pair);
             if context.check(is_match, &pair, weight)? == Some(true) {
                 left.cursor.count += 1;
-                context.emit(pair, weight);
+                context.emit(closed.mark(pair), weight);
             }
 
             if context.is_full() {
                 left.cursor.key = after(&key);
+                left.row = closed.mark(left.row);
                 return self.pause(left, context.state);
             }
         }
 
         if left.cursor.count == 0 && self.join.kind == JoinType::Left {
             left.row.resize(self.join.widths.iter().sum(), Value::Null);
-            context.emit(left.row, left.weight);
+            context.emit(closed.mark(left.row), left.weight);
         }
         Ok(())
     }
@@ -147,6 +150,7 @@ impl Lookup {
         weight: i64,
         context: &mut Context<'_>,
     ) -> Result<()> {
+        let closed = ClosedWindows::take_from(&mut row);
         self.cache
             .set_key(self.partners, &row, &self.key_columns[LEFT]);
         if self.cache.append_partner(&mut row, context.state)? {
@@ -154,7 +158,7 @@ impl Lookup {
             match context.check(is_match, &row, weight)? {
                 Some(false) => row.truncate(self.join.widths[LEFT]),
                 Some(true) => {
-                    context.emit(row, weight);
+                    context.emit(closed.mark(row), weight);
                     return Ok(());
                 }
                 None => return Ok(()),
@@ -163,7 +167,7 @@ impl Lookup {
 
         if self.join.kind == JoinType::Left {
             row.resize(self.join.widths.iter().sum(), Value::Null);
-            context.emit(row, weight);
+            context.emit(closed.mark(row), weight);
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 use super::{Context, Operator};
 use crate::{
     change::{Change, Row, multiply},
+    closed_windows::ClosedWindows,
     host::{Progress, Result, State},
     table::Table,
 };
@@ -29,22 +30,12 @@ impl Map {
 impl Operator for Map {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         let row = &mut change.row;
+        let closed = ClosedWindows::take_from(row);
         let mapped = map_row(&self.expressions, row, &mut self.spare, context.evaluator);
         if context.check(mapped, row, change.weight)?.is_some() {
-            pass_on(change, context);
+            context.emit(closed.mark(take(row)), change.weight);
         }
         Ok(Progress::Done)
-    }
-}
-
-/// Emits the row of a change. Its [closed windows](crate::StreamRow::closed_windows) go with it, as
-/// the number of rows that the next [`Expand`] has generated already.
-fn pass_on(change: &mut Change, context: &mut Context<'_>) {
-    context.emit(take(&mut change.row), change.weight);
-    if change.cursor.count > 0
-        && let Some(emitted) = context.output.last_mut()
-    {
-        emitted.cursor.count = change.cursor.count;
     }
 }
 
@@ -73,9 +64,10 @@ pub(super) struct Filter(pub Vec<Expression>);
 
 impl Operator for Filter {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        let closed = ClosedWindows::take_from(&mut change.row);
         let passes = context.evaluator.satisfies(&self.0, &mut change.row);
         if context.check(passes, &change.row, change.weight)? == Some(true) {
-            pass_on(change, context);
+            context.emit(closed.mark(take(&mut change.row)), change.weight);
         }
         Ok(Progress::Done)
     }
@@ -170,6 +162,9 @@ impl Expand {
 
 impl Operator for Expand {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        // Closed windows count as rows that it has generated already.
+        change.cursor.count += i64::from(ClosedWindows::take_from(&mut change.row).0);
+
         while !context.is_full() {
             let next = self.next_row(change, context.evaluator);
             let Some(row) = context.check(next, &change.row, change.weight)?.flatten() else {

@@ -6,8 +6,9 @@
 //!
 //! With `HOP`, the first windows of a row can have closed while the later ones are open. Such a row
 //! carries their number to the step that repeats it for each window, which leaves them out.
-use super::{StepKind, ViewPlan};
-use query::algebra::{Frontier, Operation, RowEvaluator};
+use super::{Step, StepKind, ViewPlan};
+use query::algebra::{Expression, Frontier, JoinTiming, Operation, RowEvaluator};
+use std::iter::repeat_n;
 
 /// Tells whether the windows of a row are open.
 #[derive(Debug)]
@@ -89,7 +90,7 @@ impl ViewPlan {
         }
     }
 
-    /// Returns `None` unless each row of a source goes straight into the same windows of `HOP`, and
+    /// Returns `None` unless each row of a source passes on into the same windows of `HOP`, and
     /// all that its watermark closes follows their bounds.
     fn hop_of(&self, source: usize) -> Option<Hop> {
         self.sources()[source].event_time?;
@@ -107,16 +108,17 @@ impl ViewPlan {
         let steps = self.0.layout.steps.iter().enumerate();
         let mut hops = Vec::new();
         for (index, reader) in steps.filter(|(_, it)| it.inputs.contains(&step)) {
-            let StepKind::Compute(operation) = &reader.kind else {
-                return None;
-            };
             let mut longer = path.to_vec();
-            longer.push((operation.clone(), vec![path.len() - 1]));
-
-            if matches!(operation, Operation::Map(_) | Operation::Filter(_)) {
+            if let Some(operation) = as_passage(reader, step) {
+                longer.push((operation, vec![path.len() - 1]));
                 hops.push(self.hop_after(index, &longer)?);
                 continue;
             }
+
+            let StepKind::Compute(operation) = &reader.kind else {
+                return None;
+            };
+            longer.push((operation.clone(), vec![path.len() - 1]));
 
             // The start of the window follows the columns of the input.
             let slide_micros = operation.slide_micros()?;
@@ -148,5 +150,28 @@ impl ViewPlan {
             }
         }
         frontiers
+    }
+}
+
+/// Returns what a step does to the columns of one input, if it passes each row of that on with its
+/// closed windows, and takes back no other row for it.
+fn as_passage(step: &Step, input: usize) -> Option<Operation> {
+    let unchanged = Operation::Filter(Vec::new());
+    let operation = match &step.kind {
+        StepKind::Compute(operation) => operation,
+        StepKind::Exchange(_) => return Some(unchanged),
+        _ => return None,
+    };
+
+    match operation {
+        Operation::Map(_) | Operation::Filter(_) => Some(operation.clone()),
+        Operation::Union => Some(unchanged),
+        Operation::Top(top) if top.by_arrival => Some(unchanged),
+        Operation::Join(join) if join.timing == JoinTiming::Lookup && step.inputs[1] != input => {
+            let own = (0..join.widths[0]).map(Expression::column);
+            let partners = repeat_n(Expression::null(), join.widths[1]);
+            Some(Operation::Map(own.chain(partners).collect()))
+        }
+        _ => None,
     }
 }

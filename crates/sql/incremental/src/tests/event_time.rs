@@ -292,6 +292,18 @@ fn a_row_of_hop_skips_only_its_closed_windows() {
     assert_eq!(closed(sql, 56), Some(2));
     assert_eq!(closed(sql, 55), None);
 
+    let over = |rows: &str| {
+        format!(
+            "WITH r AS ({rows}) SELECT window_end, count(*) FROM HOP(r, t, '2 s', '6 s') GROUP BY 1"
+        )
+    };
+    let union = "SELECT t FROM asks UNION ALL SELECT t FROM bids";
+    assert_eq!(closed(&over(union), 56), Some(2));
+
+    // It would take the place of a row that a closed window has counted.
+    let firsts = "SELECT DISTINCT ON (n) t FROM asks ORDER BY n, t";
+    assert_eq!(closed(&over(firsts), 56), None);
+
     let by_time = "SELECT t, count(*) FROM HOP(asks, t, '2 s', '6 s') GROUP BY 1";
     assert_eq!(closed(by_time, 59), None);
 }
