@@ -274,7 +274,8 @@ def test_a_rename_is_no_exposure(pg):
     pg.run("ALTER TABLE users RENAME digest TO pin")
     pg.flush()
     choice = "EXCEPT TABLES (tickets) EXCEPT COLUMNS (users.name)"
-    assert "no longer leaves out the column users.digest;" in sql.warnings(f"{alter} {choice}")
+    assert "with its new name" in sql.error(f"{alter} {choice}")
+    assert "does not exist" in sql.error(f"SELECT pin FROM {pg.name}.users")
 
 
 @pytest.mark.parametrize(

@@ -131,6 +131,8 @@ def test_alter_source_changes_the_choice_and_removes_what_was_copied(source):
         in sql.run(f"SHOW CREATE SOURCE {source.name}")[0][-1]
     )
     sql.run(f"{alter} FOR ALL TABLES")
+    assert sorted(sql.run(f"TABLE {source.name}.users")) == [("1", "Ada"), ("2", "Bob")]
+    sql.run(f"{alter} ADD TABLE users (hash)")
     source.assert_equal("users")
 
 
@@ -146,10 +148,12 @@ def test_a_new_choice_names_what_it_no_longer_leaves_out(pg):
         warnings = pg.platform.warnings(f"ALTER SOURCE {pg.name} {change}")
         return warnings.partition("no longer leaves out ")[2].partition(";")[0]
 
-    assert (
-        exposed("FOR ALL TABLES EXCEPT COLUMNS (public.users.hash, users.name)")
-        == "the table tokens, the column billing.bills.note"
-    )
+    assert not exposed("FOR ALL TABLES EXCEPT COLUMNS (public.users.hash, users.name)")
+    assert "does not exist" in pg.platform.error(f"TABLE {pg.name}.tokens")
+    assert "does not exist" in pg.platform.error(f"SELECT note FROM {pg.name}.billing_bills")
+    assert exposed("ADD TABLE billing.bills (note)") == "the column billing.bills.note"
+    pg.platform.run(f"SELECT note FROM {pg.name}.billing_bills")
+
     assert not exposed("FOR TABLES (users (id, name), orders WHERE region = 'eu')")
     assert not exposed("ADD TABLE tokens")
     assert exposed("ADD TABLE users") == "the columns of users other than (id, name)"

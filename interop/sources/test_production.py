@@ -109,7 +109,7 @@ def copy_through_a_kill(source, app, pool):
     sql, name = source.platform, source.name
     scanned_before = rows_scanned(source)
     app.phase = "copy"
-    pool.submit(sql.error, f"ALTER SOURCE {name} FOR ALL TABLES")
+    pool.submit(sql.error, f"ALTER SOURCE {name} ADD TABLE accounts")
     source.await_copied("accounts", 1)
     app.migrate("ALTER TABLE accounts ADD kind int DEFAULT 7")
     # A release build copies the second half within two looks at the status.

@@ -1,5 +1,5 @@
-//! Pure: compares two choices of a source. What a choice leaves out is often secret, and a new one
-//! replaces all of it, so a forgotten name must not go unnoticed.
+//! Pure: compares two choices of a source. What a choice leaves out is often secret, so a
+//! forgotten name must not go unnoticed.
 use query::quote_identifier;
 use std::fmt;
 use table::source::choice::{Choice, ChosenTable, TableName};
@@ -41,6 +41,14 @@ impl<'a> Exception<'a> {
         }
     }
 
+    /// Whether a choice without it takes what it names, and does not ask for that by name.
+    pub fn is_exposed_by(self, choice: &Choice) -> bool {
+        match self.column {
+            Some(_) => takes_all_columns(choice, self.table),
+            None => takes_table(choice, self.table) && listed(choice, self.table).is_none(),
+        }
+    }
+
     /// Whether one rename can lead from it to another one.
     pub fn may_have_become(self, later: Exception<'_>) -> bool {
         match (self.column, later.column) {
@@ -60,26 +68,14 @@ impl fmt::Display for Exception<'_> {
     }
 }
 
-/// Names what `old` has left out and `new` takes, unless `new` asks for it by name, or leaves it out
-/// under its present name.
+/// Names these exceptions, and the other columns and rows that `old` has left out and `new` takes.
 pub fn exposure_warning(
     source: &str,
     old: &Choice,
     new: &Choice,
-    mut is_renamed: impl FnMut(Exception<'_>) -> bool,
+    exceptions: &[Exception<'_>],
 ) -> Option<String> {
-    let mut exposed = Vec::new();
-    for exception in Exception::only_in(old, new) {
-        let table = exception.table;
-        let is_taken = match exception.column {
-            Some(_) => takes_all_columns(new, table),
-            None => takes_table(new, table) && listed(new, table).is_none(),
-        };
-        if is_taken && !is_renamed(exception) {
-            exposed.push(exception.to_string());
-        }
-    }
-
+    let mut exposed = Vec::from_iter(exceptions.iter().map(Exception::to_string));
     for table in &old.tables {
         let name = &table.name;
         if !table.columns.is_empty() && takes_all_columns(new, name) {
@@ -98,8 +94,7 @@ pub fn exposure_warning(
 
     (!exposed.is_empty()).then(|| {
         format!(
-            "the source {source} no longer leaves out {}; a new choice replaces the earlier one, \
-             so repeat all that must not be copied",
+            "the source {source} no longer leaves out {}; those values are copied from now on",
             exposed.join(", ")
         )
     })

@@ -23,17 +23,8 @@ pub fn choice_warnings(
     let earlier = &old.source().choice;
     let choice = &new.source().choice;
 
-    // What was renamed has stayed out, so SQL does not have it under its new name either.
-    let mut successors = Exception::only_in(choice, earlier);
-    successors.retain(|it| !is_copied(scope, old, *it));
-    let is_renamed = |exception: Exception<'_>| {
-        let found = successors
-            .iter()
-            .position(|it| exception.may_have_become(*it))
-            .filter(|_| is_gone(scope, new, choice, exception));
-        found.map(|it| successors.remove(it)).is_some()
-    };
-    let mut warnings = Vec::from_iter(exposure_warning(&old.name, earlier, choice, is_renamed));
+    let exceptions = ended_exceptions(scope, old, new);
+    let mut warnings = Vec::from_iter(exposure_warning(&old.name, earlier, choice, &exceptions));
 
     for name in restricted_tables(choice) {
         if let Some(table) = relation_of(scope, old, name) {
@@ -42,6 +33,32 @@ pub fn choice_warnings(
         }
     }
     Ok(warnings)
+}
+
+/// Returns what `EXCEPT` names in `old`, and `new` takes. An exception that `new` has under its
+/// present name goes on.
+pub(crate) fn ended_exceptions<'a>(
+    scope: &Scope<'_>,
+    old: &'a ManagedConnector,
+    new: &ManagedConnector,
+) -> Vec<Exception<'a>> {
+    let earlier = &old.source().choice;
+    let choice = &new.source().choice;
+
+    // What was renamed has stayed out, so SQL does not have it under its new name either.
+    let mut successors = Exception::only_in(choice, earlier);
+    successors.retain(|it| !is_copied(scope, old, *it));
+    let mut is_renamed = |exception: Exception<'_>| {
+        let found = successors
+            .iter()
+            .position(|it| exception.may_have_become(*it))
+            .filter(|_| is_gone(scope, new, choice, exception));
+        found.map(|it| successors.remove(it)).is_some()
+    };
+
+    let mut ended = Exception::only_in(earlier, choice);
+    ended.retain(|it| it.is_exposed_by(choice) && !is_renamed(*it));
+    ended
 }
 
 /// Fails if a source is about to capture what a sink of its own schema writes.

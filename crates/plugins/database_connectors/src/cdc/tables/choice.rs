@@ -15,8 +15,8 @@ use table::{
     },
 };
 
-pub(super) const RENAME_ADVICE: &str = "if it was renamed, give ALTER SOURCE the whole choice with its new name, because what \
-     EXCEPT no longer names is copied";
+pub(super) const RENAME_ADVICE: &str = "if it was renamed, give ALTER SOURCE the whole choice with its new name; if it was \
+     dropped, ADD TABLE ends its exception";
 
 /// What the statement says about one table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! `ALTER SOURCE`, which changes how a source reaches its database, and what it takes from there.
 use super::{Editor, unsupported};
 use crate::statements::{
-    choice_warnings::{choice_warnings, with_choice},
+    choice_warnings::{choice_warnings, ended_exceptions, with_choice},
     connectors::{reach, require_creator, require_operator},
 };
 use host::random_seed;
@@ -39,7 +39,13 @@ impl Editor<'_> {
         // Only the worker knows the database in a URL of MySQL.
         let home = source.source().is_postgres().then_some("public");
         match change {
-            ChoiceChange::Replace(new) => choice.clone_from(new),
+            ChoiceChange::Replace(new) => {
+                choice.clone_from(new);
+                // What is left out is often secret, so only `ADD TABLE` ends an exception.
+                for exception in ended_exceptions(self.scope, source, &with_choice(source, new)) {
+                    exception.add_to(&mut choice);
+                }
+            }
             ChoiceChange::Add(tables) => tables.iter().try_for_each(|it| add(&mut choice, it))?,
             ChoiceChange::Drop(names) => {
                 for name in names {
@@ -130,9 +136,26 @@ impl Editor<'_> {
     }
 }
 
-/// A table that is chosen already gets the new columns and rows.
+/// A table that is chosen already gets the new columns and rows. A list that has only excepted
+/// columns adds those to the ones that it has.
 fn add(choice: &mut Choice, table: &ChosenTable) -> Result<()> {
+    let is_named = |(name, column): &mut (TableName, String)| {
+        is_same(name, &table.name) && table.columns.contains(column)
+    };
+    let ended = Vec::from_iter(choice.except_columns.extract_if(.., is_named));
+    let has_ended = |column: &String| ended.iter().any(|(_, it)| it == column);
+    if !ended.is_empty() && table.condition.is_none() && table.columns.iter().all(has_ended) {
+        return Ok(());
+    }
+
+    let exceptions = choice.except_tables.len();
     choice.except_tables.retain(|it| !is_same(it, &table.name));
+    // Its schema takes it then. The table may be gone, so that a list could not have it.
+    let was_excepted = choice.except_tables.len() < exceptions;
+    if was_excepted && table.is_whole() && !choice.schemas.is_empty() {
+        return Ok(());
+    }
+
     if !choice.takes_all_tables() {
         choice.tables.retain(|it| !is_same(&it.name, &table.name));
         choice.tables.push(table.clone());
