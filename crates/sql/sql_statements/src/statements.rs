@@ -40,6 +40,7 @@ pub mod settlement;
 mod sink_drops;
 mod sink_flush;
 mod sink_formats;
+pub mod sink_pauses;
 mod sink_topics;
 mod source_flush;
 mod table_commit;

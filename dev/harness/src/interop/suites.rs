@@ -1315,6 +1315,7 @@ const SUITES: &[Suite] = &[
             "test_application_records.py::",
             "test_iceberg_and_parquet_have_the_types",
             "test_model.py::test_the_main_steps",
+            "test_pauses.py::",
             "test_rejected_rows.py::",
             "test_registered_sources.py::",
             "test_source_columns.py::",

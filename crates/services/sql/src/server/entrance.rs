@@ -3,6 +3,7 @@
 //! The statements of a script are parsed one at a time, because each can define variables for the
 //! next.
 mod changes;
+mod sink_pauses;
 
 use crate::{
     guest::{
@@ -27,6 +28,7 @@ use ksql::{
 };
 use ksql_plan::text::Statement;
 use query::{SqlState, definition};
+use sink_pauses::first_sink_action;
 use sql_catalog::engine::{Engine, Session};
 use sql_runtime::{
     commands::log::CommandLog,
@@ -43,6 +45,7 @@ use sql_statements::{
     statements::{
         request::{Answer, PostgresStatement, ViewRequest},
         script,
+        sink_pauses::apply_to_all,
     },
     subscriptions::{
         shared_reader::RelationReaders,
@@ -125,6 +128,9 @@ impl Entrance {
         let router = Router::for_http(&engine, session, dialect);
         let outcome = match router.route_script(pieces) {
             Ok(ScriptRoute::Ksql(count)) => {
+                // The sinks must pause before the next statement writes a row.
+                let pause = first_sink_action(&engine, &pieces[..count]);
+                let count = pause.map_or(count, |(index, _)| index + 1);
                 let responses = self.run_in_ksql(access, &pieces[..count], session).await;
                 return (count, responses);
             }
@@ -174,7 +180,33 @@ impl Entrance {
         {
             session.properties.entry(name).or_insert(value);
         }
-        responses
+
+        let mut responses = responses?;
+        let warnings = Box::pin(self.pause_or_resume_sinks(access, pieces, session)).await?;
+        if let Some(last) = responses.last_mut() {
+            last.risks.extend(warnings);
+        }
+        Ok(responses)
+    }
+
+    /// Does to the sinks what one of these statements has done to all queries. Returns warnings.
+    async fn pause_or_resume_sinks(
+        &self,
+        access: &Access,
+        pieces: &[KsqlText<'_>],
+        session: &Session,
+    ) -> Result<Vec<String>, Failure> {
+        let Some((index, action)) = first_sink_action(&self.engine.current(), pieces) else {
+            return Ok(Vec::new());
+        };
+
+        let applied = script::in_session(&self.adhoc, access, session, move |views| {
+            apply_to_all(views, action)
+        });
+        let ((), control) = applied
+            .await
+            .map_err(|error| script::failure(pieces[index].text, &error))?;
+        Ok(std::iter::from_fn(|| control.warnings.pop()).collect())
     }
 
     async fn select_in_ksql(

@@ -429,12 +429,12 @@ impl KsqlState {
             QuerySelection::Id(id) if self.queries.contains_key(self.present_id(id)) => {
                 Ok(vec![self.present_id(id).to_owned()])
             }
-            QuerySelection::Id(id) if catalog.objects().has_sink_named(id) => {
-                Err(Error::new(format!("Unknown queryId: {id}")).advise(
-                    "That is a sink, which only DROP SINK stops. To hold its rows back, pause the \
-                     consumers of its topic, or its connector if it has one.",
-                ))
-            }
+            QuerySelection::Id(id) if catalog.objects().has_sink_named(id) => Err(Error::new(
+                format!("Unknown queryId: {id}"),
+            )
+            .advise(
+                "That is a sink, which DROP SINK ends. PAUSE ALL holds the rows of all sinks back.",
+            )),
             QuerySelection::Id(id) => {
                 let near = text::nearest(id, self.queries.keys().map(String::as_str));
                 Err(Error::new(format!("Unknown queryId: {id}")).suggest(near))

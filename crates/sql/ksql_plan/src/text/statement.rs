@@ -75,11 +75,10 @@ impl Parser<'_> {
         if self.take("ALL") {
             Ok(QuerySelection::All)
         } else if self.peek().is("SINK") && Self::is_name(self.peek_at(1)) {
-            let message = "A sink cannot be paused, resumed or terminated".to_owned();
-            Err(self.error(self.peek().at, message).advise(
-                "Only DROP SINK stops it. To hold its rows back, pause the consumers of its topic, \
-                 or its connector if it has one.",
-            ))
+            let message = "A sink cannot be paused, resumed or terminated by its name".to_owned();
+            Err(self
+                .error(self.peek().at, message)
+                .advise("DROP SINK ends it. PAUSE ALL holds the rows of all sinks back."))
         } else {
             self.name().map(QuerySelection::Id)
         }

@@ -29,6 +29,13 @@ pub struct SinkView {
     /// Its inputs that `CASCADE` has dropped, also those that have returned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaited: Vec<AwaitedInput>,
+    /// Whether `PAUSE ALL` holds it. Connect knows that of a sink with a connector.
+    #[serde(
+        default,
+        rename = "isPaused",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub is_paused: bool,
     /// They are stored as those of any other relation.
     #[serde(skip)]
     pub generations: Generations,
@@ -209,6 +216,10 @@ impl Relation {
     /// Whether it is a whole sink, which has no connector.
     pub fn is_kafka_sink(&self) -> bool {
         self.sink().is_some_and(|it| it.system == KAFKA)
+    }
+
+    pub fn is_paused_sink(&self) -> bool {
+        self.sink().is_some_and(|it| it.is_paused)
     }
 
     /// Whether it is the part of a sink whose rows a connector delivers.

@@ -592,7 +592,8 @@ fn wanted_view(view: &Relation, definition: Arc<Definition>, role: ViewRole) -> 
     };
     // A sink of events must end its epoch before its replacement goes on from there.
     let must_drain = is_draining && view.awaited_input().is_none();
-    let is_paused = view.awaited_by(query).is_some() && !must_drain;
+    let is_held = view.is_paused_sink() && role == ViewRole::Publishing;
+    let is_paused = (is_held || view.awaited_by(query).is_some()) && !must_drain;
 
     WantedView {
         name: view.full_name().to_string(),

@@ -216,6 +216,18 @@ impl ConnectorClient<'_> {
         })
     }
 
+    /// Pauses the connector, or resumes it. One that is stopped or missing stays so.
+    pub async fn set_paused(&self, is_paused: bool) -> Result<()> {
+        if self.presence().await? != Presence::Own
+            || self.target_state().await? == TargetState::Stopped
+        {
+            return Ok(());
+        }
+
+        let path = self.path(if is_paused { "/pause" } else { "/resume" });
+        success(self.send(Method::PUT, &path, None).await?).map(drop)
+    }
+
     /// Gives the connector its present settings. It keeps its position.
     pub async fn update(&self) -> Result<()> {
         // A deployment changes settings without `validate`.

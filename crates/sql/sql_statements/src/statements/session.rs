@@ -207,7 +207,7 @@ impl ViewSession<'_> {
             }
             None => {
                 let mut all = scope.materialized()?;
-                all.retain(|it| it.awaited_input().is_none());
+                all.retain(|it| it.awaited_input().is_none() && !it.is_paused_sink());
                 all
             }
         };

@@ -181,6 +181,8 @@ impl MaterializedViews {
             status.state = "WAITING";
             status.error = Some(waiting_reason(&input));
             status.awaits_input = true;
+        } else if generation.is_paused_sink() {
+            status.state = "PAUSED";
         } else if error.is_some() {
             (status.state, status.error) = ("ERROR", error);
         } else if obstacle.is_some() {

@@ -143,6 +143,17 @@ impl Generation {
         engine.objects().awaited_by_generation(&self.view)
     }
 
+    /// Whether it belongs to a sink that a person has paused.
+    pub(crate) fn is_paused_sink(&self) -> bool {
+        let engine = self.context.engine.current();
+        let mut sinks = engine
+            .objects()
+            .relations
+            .values()
+            .filter(|it| it.is_paused_sink());
+        sinks.any(|it| it.definition().is_some_and(|own| own.id == self.view.id))
+    }
+
     /// Returns what it waits for, although it has not failed.
     pub(crate) fn hindrance(&self) -> Option<String> {
         let is_unavailable = self.health() == Some(Health::Unavailable);
@@ -156,6 +167,11 @@ impl Generation {
 
     /// Fails if it does not run on this server.
     pub(crate) fn check(&self) -> Result<()> {
+        if self.is_paused_sink() {
+            let message = format!("the sink into the topic {} is paused", self.view.topic);
+            return Err(Error::new(NOT_READY, message).with_hint("Run RESUME ALL."));
+        }
+
         let awaited = self.awaited_input().map(|it| waiting_reason(&it));
         let Some(reason) = awaited
             .or_else(|| self.failure())

@@ -54,6 +54,12 @@ impl Editor<'_> {
             }
             Some(old) => {
                 self.require_manager(&old)?;
+                // The statement would wait for a handover that cannot come.
+                if old.is_paused_sink() {
+                    let message = format!("the sink {} is paused", create.name);
+                    return Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message)
+                        .with_hint("Run RESUME ALL first."));
+                }
                 Relation {
                     query: new.query,
                     ..old.unplanned()
@@ -129,6 +135,7 @@ impl Editor<'_> {
                 name: create.name.name.clone(),
                 system: create.system.clone(),
                 awaited: Vec::new(),
+                is_paused: false,
                 generations: Generations::default(),
             }),
             ..resolved

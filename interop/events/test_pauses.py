@@ -1,0 +1,47 @@
+"""`PAUSE ALL` and `RESUME ALL` apply to sinks."""
+
+import json
+import sqlite3
+from contextlib import closing
+
+import psycopg
+import pytest
+from event_fixtures import read, values
+
+from suitekit.waiting import until
+
+
+def test_sinks_pause_and_go_on_at_their_positions(dev, tmp_path):
+    sinks = ("held_out", "held_copy")
+
+    def states():
+        return [it[3] for it in dev.query("SHOW SINKS") if it[0] in sinks]
+
+    def deliver():
+        for sink in sinks:
+            dev.query(f"FLUSH {sink}")
+
+    dev.command("topic", "create", "held", "--partitions", 1)
+    dev.query("CREATE SOURCE held (id int) FROM KAFKA")
+    into_kafka = "SINK held_out FROM (SELECT id FROM held) INTO KAFKA (topic = 'held_out')"
+    dev.query(f"CREATE {into_kafka}")
+    dev.query(f"CREATE SINK held_copy FROM held INTO JDBC (url = 'jdbc:sqlite:{tmp_path}/copy')")
+    dev.produce("held", [json.dumps({"id": 1})])
+    deliver()
+
+    dev.query("PAUSE ALL")
+    try:
+        until("the pause", lambda: states() == ["paused", "paused"])
+        dev.produce("held", [json.dumps({"id": 2})])
+        dev.query("FLUSH")
+        for statement in ("FLUSH held_out", f"CREATE OR REPLACE {into_kafka}"):
+            with pytest.raises(psycopg.Error, match="is paused"):
+                dev.query(statement)
+    finally:
+        dev.query("RESUME ALL")
+
+    until("the end of the pause", lambda: "paused" not in states())
+    deliver()
+    assert values(read(dev.addresses["kafka"], "held_out")) == [{"id": 1}, {"id": 2}]
+    with closing(sqlite3.connect(tmp_path / "copy")) as target:
+        assert target.execute("SELECT id FROM held ORDER BY id").fetchall() == [(1,), (2,)]
