@@ -217,11 +217,17 @@ def test_a_sink_that_returns_or_is_renamed_repeats_no_event(orders, query):
     orders.send(3, 0, 0)
     assert [it["id"] for it in orders.output("renamed")] == [1, 2, 3]
 
-    # Whoever empties the target wants all events.
+    # With its first name, it goes on from the latest position, and not from the one of that name.
     orders.query("DROP SINK {0}_renamed")
+    orders.send(4, 0, 0)
+    orders.query(create % "out")
+    assert [it["id"] for it in orders.output()] == [1, 2, 3, 4]
+
+    # Whoever empties the target wants all events.
+    orders.query("DROP SINK {0}_out")
     orders.dev.command("topic", "empty", f"{orders.name}_out", "--yes")
     orders.query(create % "out")
-    assert [it["id"] for it in orders.output()] == [1, 2, 3]
+    assert [it["id"] for it in orders.output()] == [1, 2, 3, 4]
 
 
 def test_a_file_renames_its_sinks(orders, tmp_path):
@@ -244,6 +250,39 @@ def test_a_file_renames_its_sinks(orders, tmp_path):
 
     orders.query("FLUSH {0}_renamed2")
     assert len(read(orders.dev.addresses["kafka"], f"{orders.name}_second")) == 2
+
+
+RATES = """
+CREATE TABLE {0}_rates (id int PRIMARY KEY, rate int, note text);
+CREATE MATERIALIZED VIEW {0}_top AS SELECT id, max(rate) AS rate FROM {0}_rates GROUP BY id;
+CREATE SINK {0}_out FROM (
+  SELECT o.id, r.rate FROM {0} o LEFT JOIN {0}_%s FOR SYSTEM_TIME AS OF PROCTIME() r ON r.id = o.id
+) INTO KAFKA (topic = '{0}_out');
+"""
+
+
+@pytest.mark.parametrize(
+    ("table", "old", "new", "flags"),
+    [
+        ("top", "max(rate) AS", "max(rate)::text AS", []),
+        ("rates", ", note text", "", ["--prune", "--accept-loss"]),
+    ],
+    ids=["view", "table"],
+)
+def test_a_sink_that_makes_way_repeats_no_event(orders, tmp_path, table, old, new, flags):
+    def apply(text, *flags):
+        path = tmp_path / f"{orders.name}.sql"
+        path.write_text(text.replace("{0}", orders.name))
+        run(MAINSTEM, "sql", "apply", path, *flags, "--url", orders.dev.addresses["sql"])
+
+    apply(RATES % table)
+    orders.send(1, 0, 0)
+    orders.output()
+
+    orders.send(2, 0, 0)
+    apply((RATES % table).replace(old, new), *flags)
+    orders.send(3, 0, 0)
+    assert [it["id"] for it in orders.output()] == [1, 2, 3]
 
 
 def test_a_dropped_sink_deletes_no_later_topic_of_the_same_name(orders):

@@ -1,5 +1,6 @@
 //! Compares each statement of a file with a copy of the engine, and changes that copy to fit.
 mod connectors;
+mod displaced_sinks;
 mod edits;
 mod in_ksql;
 mod kafka_sinks;

@@ -22,6 +22,7 @@ use sql_catalog::{
     engine::object_changes::Edit,
     views::options::is_history_choice,
 };
+use sql_runtime::cluster::brokers::pause;
 use sql_statements::statements::{
     commit::await_rows,
     connectors::{flush_source, reach},
@@ -30,8 +31,11 @@ use sql_statements::statements::{
     session::ViewSession,
 };
 use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
 
 const REBUILD_INTERVAL: Duration = Duration::from_millis(200);
+/// Enough for another server to take over the sink of a killed one.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(90);
 
 pub(super) struct Step {
     /// It has the settings and the time zone at this place of the file.
@@ -57,6 +61,8 @@ pub(super) enum Action {
     Commit,
     Ksql(String),
     AwaitSwap(Arc<Relation>),
+    /// Waits until this paused sink of events has emitted all that it has read.
+    AwaitDrain(Arc<Relation>),
     /// Waits until these materialized views have what their inputs have now.
     CatchUp(Vec<Name>),
     /// Waits until the catalog has the tables of a database source.
@@ -120,6 +126,7 @@ fn take(session: &mut ViewSession<'_>, action: &Action) -> Result<()> {
         Action::Commit => Ok(()),
         Action::Ksql(statement) => session.run_in_ksql(statement),
         Action::AwaitSwap(view) => await_rows(client, view),
+        Action::AwaitDrain(sink) => await_drain(client, sink),
         Action::CatchUp(views) => catch_up(client, views),
         Action::AwaitTables(source) => flush_source(client, source),
         Action::AwaitRebuilds(sink) => await_rebuilds(client, sink),
@@ -183,6 +190,29 @@ fn commit(session: &mut ViewSession<'_>, report: &mut Report) -> Result<()> {
     session.commit()?;
     while let Some(warning) = session.client.control.warnings.pop() {
         report.warn(warning);
+    }
+    Ok(())
+}
+
+fn await_drain(client: &Client, sink: &Relation) -> Result<()> {
+    let Some(definition) = sink.definition() else {
+        return Ok(());
+    };
+
+    let control = &client.control;
+    let views = &client.relations.views;
+    let began = Instant::now();
+    while !control.wait(Box::pin(views.has_drained(definition)))?? {
+        if began.elapsed() > DRAIN_TIMEOUT {
+            let name = sink.full_name();
+            let message = format!("the sink {name} has read events that it cannot write");
+            return Err(
+                Error::new(codes::NOT_IN_PREREQUISITE_STATE, message).with_hint(format!(
+                    "SHOW SINK {name} says why. Remove the cause, and apply the file again."
+                )),
+            );
+        }
+        control.wait(pause(began))?;
     }
     Ok(())
 }

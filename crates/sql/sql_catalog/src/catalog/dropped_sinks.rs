@@ -4,6 +4,7 @@
 //! the id of its relation, and is then a replacement like any other. The entries follow from the
 //! commands that drop them, and are stored nowhere.
 use super::{connectors::ManagedConnector, objects::Objects, relation::Relation};
+use query::is_same_sql;
 use std::sync::Arc;
 
 /// By then, each server has deleted the state.
@@ -18,6 +19,27 @@ pub struct DroppedSink {
     pub time_ms: i64,
 }
 
+impl DroppedSink {
+    /// Whether it still has its position and its state, which it keeps for `resumption_ms`.
+    pub fn can_return_at(&self, now_ms: i64, resumption_ms: i64) -> bool {
+        now_ms - self.time_ms < resumption_ms
+    }
+}
+
+/// Chooses the one at whose position a new sink goes on, among those that have its target.
+///
+/// It must have the name or the query of the new one. The name counts most, and then the later drop.
+pub fn choose_predecessor(sinks: Vec<DroppedSink>, successor: &Relation) -> Option<DroppedSink> {
+    let has_same_name = |it: &DroppedSink| it.view.full_name() == successor.full_name();
+    let has_same_query =
+        |it: &DroppedSink| is_same_sql(&it.view.latest_query().text, &successor.query.text);
+
+    sinks
+        .into_iter()
+        .filter(|it| has_same_name(it) || has_same_query(it))
+        .max_by_key(|it| (has_same_name(it), it.time_ms))
+}
+
 impl Objects {
     /// Returns what is remembered if a relation of this catalog is dropped.
     pub fn as_dropped_sink(&self, view: &Arc<Relation>, time_ms: i64) -> Option<DroppedSink> {
@@ -25,9 +47,15 @@ impl Objects {
             return None;
         }
 
+        // It has no claim on the columns of its inputs any more, also while its successor starts.
+        let mut remembered = Relation::clone(view);
+        for input in remembered.inputs_mut() {
+            input.columns.clear();
+        }
+
         let connector = self.sinks().find(|it| it.own_view() == Some(view.id));
         Some(DroppedSink {
-            view: Arc::clone(view),
+            view: Arc::new(remembered),
             connector: connector.cloned(),
             time_ms: view.waits_since_ms().unwrap_or(time_ms),
         })
@@ -47,5 +75,54 @@ impl Objects {
                 && sink.view.read_topic() != deleted_topic
                 && now_ms - sink.time_ms < MEMORY_MS
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::{objects::Privileges, relation::RelationKind, waiting_sinks::WAIT_MS};
+
+    const HOUR_MS: i64 = 3_600_000;
+    const NOW_MS: i64 = 1000 * HOUR_MS;
+
+    /// The name of a sink, its query, and how many hours ago it was dropped.
+    type Case = (&'static str, &'static str, i64);
+
+    /// The dropped sinks, and the index of the one that `out` with the query `TABLE a` succeeds.
+    const CASES: &[(&[Case], Option<u64>)] = &[
+        (&[("out", "TABLE b", 1)], Some(0)),
+        (&[("old", "table /* renamed */ a", 1)], Some(0)),
+        (&[("old", "TABLE b", 1)], None),
+        (&[("out", "TABLE b", 9), ("old", "TABLE a", 1)], Some(0)),
+        (&[("one", "TABLE a", 1), ("two", "TABLE a", 9)], Some(0)),
+        (&[("out", "TABLE a", 119)], Some(0)),
+        (&[("out", "TABLE a", 120)], None),
+        (&[("out", "TABLE a", 120), ("old", "TABLE a", 1)], Some(1)),
+    ];
+
+    fn relation(id: u64, name: &str, text: &str) -> Relation {
+        let privileges = Privileges::default();
+        let mut view = Relation::new(id, ("public", name), privileges, RelationKind::View);
+        text.clone_into(&mut view.query.text);
+        view
+    }
+
+    #[test]
+    fn a_sink_succeeds_one_with_its_name_or_its_query_for_five_days() {
+        for (drops, expected) in CASES {
+            let mut sinks = Vec::new();
+            for (id, (name, text, hours)) in (0..).zip(*drops) {
+                sinks.push(DroppedSink {
+                    view: Arc::new(relation(id, name, text)),
+                    connector: None,
+                    time_ms: NOW_MS - hours * HOUR_MS,
+                });
+            }
+            sinks.retain(|it| it.can_return_at(NOW_MS, WAIT_MS));
+
+            let found = choose_predecessor(sinks, &relation(99, "out", "TABLE a"));
+            assert_eq!(found.map(|it| it.view.id), *expected, "{drops:?}");
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Plans what Kafka Connect runs: database sources, sinks and plain connectors.
 use super::{
     Action, Planner, Verb,
-    kafka_sinks::{LOST_OFFSETS, take_accepted_loss},
+    kafka_sinks::take_accepted_loss,
     objects::qualified,
 };
 use crate::deployment::file::digest;
@@ -131,13 +131,12 @@ impl Planner<'_> {
         create.existing = Existing::Replace;
         self.edit(text, Change::CreateSink(create))?;
         if self.displaced.sinks.contains_key(&label) {
-            let repeats = new.connector.delivers_events();
-            self.displaced.views.remove(&label);
-            self.note(
-                Verb::Rebuild,
-                &label,
-                repeats.then(|| LOST_OFFSETS.to_owned()),
-            );
+            match self.displaced.views.remove(&label) {
+                Some(displaced) if new.connector.delivers_events() => {
+                    self.note_repeated_events(&name, &label, &displaced);
+                }
+                _ => self.note(Verb::Rebuild, &label, None),
+            }
         }
         if accepts_loss {
             self.accept_loss_of(&label);

@@ -118,6 +118,9 @@ impl Planner<'_> {
         let engine = Arc::clone(&self.engine);
         let steps = self.plan.steps.len();
         let readers = engine.objects().dependents(old.target(), |_| false);
+        let paused = self.displaced.paused.clone();
+        let has_sinks = self.drain_sinks(&readers);
+
         // A plain view goes too, because it may have been the obstacle.
         for view in readers
             .iter()
@@ -135,6 +138,7 @@ impl Planner<'_> {
         let has_changed = self.edit(text, change).inspect_err(|_| {
             self.engine = Arc::clone(&engine);
             self.plan.steps.truncate(steps);
+            self.displaced.paused = paused;
         })?;
 
         note_displaced(
@@ -143,6 +147,11 @@ impl Planner<'_> {
             without_readers.objects(),
         );
         self.record_displaced();
+
+        // In one command with the change, a sink would count as replaced, and so as a reader.
+        if has_sinks {
+            self.commit_swaps();
+        }
         Ok(has_changed)
     }
 
@@ -151,6 +160,11 @@ impl Planner<'_> {
         if self.engine.objects().relations.contains_key(&old.id) {
             return Ok(());
         }
+        self.take_place_of(old)
+    }
+
+    /// Gives a new relation the owner, the grants and the notes of the dropped one of its name.
+    pub(super) fn take_place_of(&mut self, old: &Arc<Relation>) -> Result<()> {
         self.require_manager(old)?;
 
         let mut objects = self.engine.objects().clone();

@@ -1,5 +1,5 @@
 //! Plans the sinks that write a topic. A changed one is replaced, and so repeats no event.
-use super::{Action, Planner, Verb, objects::qualified};
+use super::{Action, Planner, objects::qualified};
 use query::{
     Result,
     definition::{Change, CreateSink, Existing, Kind},
@@ -7,8 +7,6 @@ use query::{
 use sql_catalog::views::sink_options::plain_options;
 use sql_statements::statements::editor::Editor;
 use std::sync::Arc;
-
-pub(super) const LOST_OFFSETS: &str = "it loses its offsets, and writes all events again";
 
 impl Planner<'_> {
     pub(super) fn kafka_sink(&mut self, text: &str, mut create: CreateSink) -> Result<()> {
@@ -43,15 +41,8 @@ impl Planner<'_> {
             .filter(|_| old.is_none())
             .cloned()
         {
-            self.inherit_from(&Arc::new(displaced))?;
-            if self
-                .engine
-                .objects()
-                .find_sink_view(&name, &[])
-                .is_some_and(|it| it.emits())
-            {
-                self.note(Verb::Rebuild, &label, Some(LOST_OFFSETS.to_owned()));
-            }
+            self.note_repeated_events(&name, &label, &displaced);
+            self.take_place_of(&Arc::new(displaced))?;
         }
         if accepts_loss {
             self.accept_loss_of(&label);

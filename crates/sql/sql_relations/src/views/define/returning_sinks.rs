@@ -3,7 +3,7 @@ use crate::views::{
     progress::Progress,
     run::{losses, service::MaterializedViews},
     sinks::delivery::{group_of, trim},
-    succession::fencing::is_empty_group,
+    succession::fencing::{has_no_members, is_empty_group},
 };
 use query::Result;
 use sql_catalog::catalog::definition::Definition;
@@ -33,6 +33,15 @@ impl MaterializedViews {
         let target = extent(context.cluster(), &view.topic).await?;
         let is_emptied = target.starts == target.ends && target.ends.iter().any(|it| *it > 0);
         Ok(view.connector().is_some() || !is_emptied)
+    }
+
+    /// Whether it has stopped, and has emitted all that it has read. Its successor then needs
+    /// nothing of its inputs.
+    pub async fn has_drained(&self, view: &Definition) -> Result<bool> {
+        // The offsets come last, because a member could still commit further ones.
+        let has_stopped = has_no_members(&self.context, view).await?;
+        let progress = Progress::stable(&self.context, view).await?;
+        Ok(has_stopped && progress.is_drained(view))
     }
 
     /// Waits until its deleted connector has committed for the last time.

@@ -4,10 +4,9 @@ use postgres_wire::codes;
 use query::{
     Error, Result,
     definition::{CreateSink, Existing, Kind, Name},
-    is_same_sql,
 };
 use sql_catalog::catalog::{
-    connectors::ManagedConnector, dropped_sinks::DroppedSink, objects::Objects, relation::Relation,
+    connectors::ManagedConnector, dropped_sinks::{DroppedSink, choose_predecessor}, objects::Objects, relation::Relation,
     waiting_sinks::WAIT_MS,
 };
 use std::sync::Arc;
@@ -120,14 +119,9 @@ impl Editor<'_> {
         has_same_target: impl Fn(&DroppedSink) -> bool,
     ) -> Result<Option<DroppedSink>> {
         let client = self.scope.client;
-        let has_same_name = |it: &DroppedSink| it.view.full_name() == view.full_name();
-        let has_same_query =
-            |it: &DroppedSink| is_same_sql(&it.view.latest_query().text, &view.query.text);
-
-        let mut candidates = self.sinks_that_can_return(view);
-        candidates.retain(|it| has_same_target(it) && (has_same_name(it) || has_same_query(it)));
-        candidates.sort_by_key(|it| (has_same_name(it), it.time_ms));
-        let Some(dropped) = candidates.pop() else {
+        let mut candidates = self.sinks_that_can_return();
+        candidates.retain(has_same_target);
+        let Some(dropped) = choose_predecessor(candidates, view) else {
             return Ok(None);
         };
         let Some(earlier) = dropped.view.definition() else {
@@ -149,7 +143,7 @@ impl Editor<'_> {
     }
 
     /// Returns those that earlier transactions or this one have dropped, and that the caller manages.
-    fn sinks_that_can_return(&self, successor: &Relation) -> Vec<DroppedSink> {
+    fn sinks_that_can_return(&self) -> Vec<DroppedSink> {
         let client = self.scope.client;
         let engine = client.engine();
         let committed = engine.objects();
@@ -159,19 +153,16 @@ impl Editor<'_> {
             .dropped_sinks
             .values()
             .map(|it| DroppedSink::clone(it));
-        let mut sinks = Vec::from_iter(
-            earlier.filter(|it| now_ms - it.time_ms < client.relations.views.sink_resumption_ms()),
-        );
+        let resumption_ms = client.relations.views.sink_resumption_ms();
+        let mut sinks = Vec::from_iter(earlier.filter(|it| it.can_return_at(now_ms, resumption_ms)));
         for view in committed.relations.values() {
-            let makes_way = client.access.applies_file && view.full_name() == successor.full_name();
-            if !makes_way && !self.objects.relations.contains_key(&view.id) {
+            if !self.objects.relations.contains_key(&view.id) {
                 sinks.extend(committed.as_dropped_sink(view, now_ms));
             }
         }
 
         sinks.retain(|it| {
             !self.objects.relations.contains_key(&it.view.id)
-                && !is_displaced(committed, &it.view)
                 && self.is_callers(it)
         });
         sinks
@@ -202,12 +193,4 @@ impl Editor<'_> {
         let latest = own.max_by_key(|it| it.time_ms)?;
         Some(Relation::clone(&latest.view))
     }
-}
-
-/// A file drops a sink whose input gets other columns. It could not end its epoch over those, and
-/// so starts anew, which the plan lists as a loss.
-fn is_displaced(objects: &Objects, view: &Relation) -> bool {
-    let deployments = objects.deployments.values();
-    let mut displaced = deployments.flat_map(|it| it.displaced.views.values());
-    displaced.any(|it| it.id == view.id)
 }
