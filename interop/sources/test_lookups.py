@@ -68,7 +68,7 @@ def prepare_rates(pg: Source) -> str:
     prepare(pg)
     pg.run("ALTER TABLE orders ADD rate numeric(4, 3); INSERT INTO orders VALUES (1, 1)")
     pg.flush()
-    return lookup(pg).replace("SELECT o.id", "SELECT o.rate")
+    return lookup(pg).replace("SELECT o.id", "SELECT o.rate AS rate")
 
 
 def pay_again(pg: Source) -> None:
@@ -83,6 +83,10 @@ def test_a_wider_column_does_not_block_an_unchanged_file(pg: Source, tmp_path: P
     pg.run("UPDATE orders SET rate = 2; ALTER TABLE orders ALTER rate TYPE numeric(6, 4)")
     pg.flush()
     assert json.loads(deploy(pg, tmp_path, text))["changes"] == []
+
+    pg.run("ALTER TABLE orders RENAME rate TO fee")
+    pg.flush()
+    assert json.loads(deploy(pg, tmp_path, text.replace("o.rate", "o.fee")))["changes"] == []
     assert pg.platform.run(f"TABLE {pg.name}_rates") == [("1.000",)]
 
 

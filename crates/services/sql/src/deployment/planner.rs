@@ -8,6 +8,7 @@ mod objects;
 mod pauses;
 mod pruning;
 mod readers;
+mod renamed_columns;
 mod renamed_sinks;
 mod tables;
 mod views;

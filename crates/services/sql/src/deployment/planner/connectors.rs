@@ -1,9 +1,5 @@
 //! Plans what Kafka Connect runs: database sources, sinks and plain connectors.
-use super::{
-    Action, Planner, Verb,
-    kafka_sinks::take_accepted_loss,
-    objects::qualified,
-};
+use super::{Action, Planner, Verb, kafka_sinks::take_accepted_loss, objects::qualified};
 use crate::deployment::file::digest;
 use ksql::connectors::settings_of;
 use ksql_plan::text::{ParsedStatement, Property, quoted};

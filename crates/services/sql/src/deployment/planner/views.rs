@@ -1,5 +1,5 @@
 //! Plans the relations that a query defines.
-use super::{Action, Planner, Verb};
+use super::{Action, Planner, Verb, renamed_columns::only_follows_renames};
 use crate::deployment::inheritance::TOPIC;
 use query::{
     Result,
@@ -144,10 +144,14 @@ impl Planner<'_> {
                 .filter(|(name, value)| name != TOPIC || old.topic() != Some(value));
             BTreeMap::from_iter(chosen.cloned())
         };
+
+        // A view that is not widened takes the new names by a replacement, which costs it nothing.
+        let text = present_text(self.engine.objects(), &old.query);
+        let has_same_text = is_same_sql(&text, &new.text)
+            || (only_follows_renames(&text, &new.text, &old.query.inputs)
+                && self.is_only_widened(old, new));
         let has_same_statement =
-            is_same_sql(&present_text(self.engine.objects(), &old.query), &new.text)
-                && options(&old.query) == options(new)
-                && old.query.zone == new.zone;
+            has_same_text && options(&old.query) == options(new) && old.query.zone == new.zone;
         if old.keyword() == Kind::Table {
             return Ok(has_same_statement);
         }

@@ -6,7 +6,10 @@ use query::{
     definition::{CreateSink, Existing, Kind, Name},
 };
 use sql_catalog::catalog::{
-    connectors::ManagedConnector, dropped_sinks::{DroppedSink, choose_predecessor}, objects::Objects, relation::Relation,
+    connectors::ManagedConnector,
+    dropped_sinks::{DroppedSink, choose_predecessor},
+    objects::Objects,
+    relation::Relation,
     waiting_sinks::WAIT_MS,
 };
 use std::sync::Arc;
@@ -154,17 +157,15 @@ impl Editor<'_> {
             .values()
             .map(|it| DroppedSink::clone(it));
         let resumption_ms = client.relations.views.sink_resumption_ms();
-        let mut sinks = Vec::from_iter(earlier.filter(|it| it.can_return_at(now_ms, resumption_ms)));
+        let mut sinks =
+            Vec::from_iter(earlier.filter(|it| it.can_return_at(now_ms, resumption_ms)));
         for view in committed.relations.values() {
             if !self.objects.relations.contains_key(&view.id) {
                 sinks.extend(committed.as_dropped_sink(view, now_ms));
             }
         }
 
-        sinks.retain(|it| {
-            !self.objects.relations.contains_key(&it.view.id)
-                && self.is_callers(it)
-        });
+        sinks.retain(|it| !self.objects.relations.contains_key(&it.view.id) && self.is_callers(it));
         sinks
     }
 
