@@ -208,6 +208,31 @@ def test_the_status_shows_a_renamed_table_that_is_held_back(source, tmp_path):
         assert not target.execute("SELECT * FROM sqlite_master WHERE name = 'tickets'").fetchall()
 
 
+def test_a_sink_follows_renamed_tables(source, tmp_path):
+    sql, sink = source.platform, f"{source.name}_copy"
+    for table in ("items", "tokens"):
+        source.run(
+            f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1), (2)"
+        )
+    source.create()
+    into = f"JDBC (url = 'jdbc:sqlite:{tmp_path}/copy')"
+    sql.run(f"CREATE SINK {sink} FROM SCHEMA {source.name} EXCEPT TABLES (tokens) INTO {into}")
+    sql.run(f"FLUSH {sink}")
+
+    source.run("ALTER TABLE items RENAME TO goods; ALTER TABLE tokens RENAME TO tickets")
+    source.run("DELETE FROM goods WHERE id = 1")
+    for table in ("goods", "tickets"):
+        until(table, lambda table=table: not sql.error(f"TABLE {source.name}.{table}"))
+    source.flush()
+    sql.run(f"FLUSH {sink}")
+
+    with closing(sqlite3.connect(tmp_path / "copy")) as target:
+        names = target.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall()
+        assert [name for (name,) in names if not name.startswith("_mainstem_")] == ["goods"]
+        assert target.execute("SELECT id FROM goods").fetchall() == [(2,)]
+    sql.run(f"DROP SINK {sink}")
+
+
 def test_a_publication_chooses_columns_and_rows(pg):
     pg.run(f"""{SHOP}; CREATE USER guest REPLICATION; GRANT SELECT (id, name) ON users TO guest;
         GRANT SELECT ON orders TO guest; CREATE PUBLICATION safe FOR TABLE users (id, name), orders""")

@@ -19,6 +19,10 @@ pub struct TableLayout {
     pub columns: Vec<TargetColumn>,
     /// The positions of its key's columns. There is at least one.
     pub key: Vec<usize>,
+    /// The names that it had before its source's database renamed it. No other
+    /// table has one of them now. A target can move its copy from there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_names: Vec<String>,
 }
 
 /// A column of a [`TableLayout`].

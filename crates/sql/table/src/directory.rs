@@ -1,7 +1,7 @@
 //! Follows which tables a journal has, without reading their rows.
 
 use crate::{
-    Collation, Moment, OriginalName, Result, TableId, TopicIdentity, Versions,
+    Collation, FormerName, Moment, OriginalName, Result, TableId, TopicIdentity, Versions,
     collations::Collations,
     log::{JournalTail, Log},
     source::topics,
@@ -74,7 +74,15 @@ impl Directory {
     /// Returns what the database of a source calls a table, unless that is in its main schema.
     pub fn name_in_other_schema(&self, name: &str) -> Option<OriginalName> {
         let origin = self.tail.entries.get(format!("origin/{name}").as_bytes())?;
-        crate::original::outside_main_schema(name, origin)
+        crate::original::original_name(origin)?.outside_main_schema(name)
+    }
+
+    /// Returns the names that a table of a source has had in its database.
+    pub fn former_names(&self, name: &str) -> Vec<FormerName> {
+        let origin = self.tail.entries.get(format!("origin/{name}").as_bytes());
+        origin
+            .and_then(|it| crate::original::former_names(it))
+            .unwrap_or_default()
     }
 
     /// Returns the descriptions of a table at that moment.

@@ -66,7 +66,7 @@ pub use follower::{Follower, Step};
 pub use foreign_commits::{ForeignCommits, LoggedMoment};
 pub use inspector::Inspector;
 pub use journal::{DroppedTable, Moment, TableId, TableState, TopicIdentity};
-pub use original::OriginalName;
+pub use original::{FormerName, OriginalName};
 pub use reader::{Reader, ReaderHost};
 pub use replace::{Difference, Part, Replacement, RowCounts, Workspace};
 pub use rows::{

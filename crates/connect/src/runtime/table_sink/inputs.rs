@@ -19,7 +19,7 @@ use std::{
     sync::Arc,
 };
 use table::{
-    Directory, Loss, RowCodec, TableState, TopicIdentity,
+    Directory, Loss, OriginalName, RowCodec, TableState, TopicIdentity,
     feed::RowFormat,
     manifest::{Manifest, ManifestReader, Origin, Relation, is_result_log_of},
 };
@@ -278,6 +278,7 @@ impl Inputs {
             origin: format!("{} {generation}", log.id),
             columns: columns.collect(),
             key: format.key(),
+            former_names: self.former_names_in_target(relation),
         };
         Ok(Input {
             name: relation.name.clone(),
@@ -296,17 +297,41 @@ impl Inputs {
     }
 
     fn name_in_target(&self, relation: &Relation) -> String {
-        let original = match &relation.origin {
-            _ if !self.keeps_schemas => return relation.name.clone(),
-            Origin::Table { journal, .. } => self
-                .journals
-                .get(journal)
-                .and_then(|it| it.name_in_other_schema(&relation.name)),
-            Origin::View { .. } => None,
+        let directory = self.directory_of(relation);
+        let original = directory.and_then(|it| it.name_in_other_schema(&relation.name));
+        self.spell_for_target(&relation.name, original)
+    }
+
+    /// Leaves out a name that another table has taken, whose copy must stay.
+    fn former_names_in_target(&self, relation: &Relation) -> Vec<String> {
+        let Some(directory) = self.directory_of(relation) else {
+            return Vec::new();
         };
+
+        let mut names = Vec::new();
+        for former in directory.former_names(&relation.name) {
+            let mut tables = directory.moment().tables.values();
+            if tables.all(|it| it.name != former.name || it.is_dropped) {
+                let original = former.original.outside_main_schema(&former.name);
+                names.push(self.spell_for_target(&former.name, original));
+            }
+        }
+        names
+    }
+
+    /// `original` is set for a table outside the main schema of its database.
+    fn spell_for_target(&self, name: &str, original: Option<OriginalName>) -> String {
         match original {
+            _ if !self.keeps_schemas => name.to_owned(),
             Some(original) => name_in_schemas(Some(&original.schema), &original.name),
-            None => name_in_schemas(None, &relation.name),
+            None => name_in_schemas(None, name),
+        }
+    }
+
+    fn directory_of(&self, relation: &Relation) -> Option<&Directory> {
+        match &relation.origin {
+            Origin::Table { journal, .. } => self.journals.get(journal),
+            Origin::View { .. } => None,
         }
     }
 

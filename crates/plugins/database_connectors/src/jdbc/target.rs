@@ -16,6 +16,7 @@ mod mysql_session;
 mod options;
 mod pool;
 mod quirks;
+mod renames;
 mod rows;
 mod staging;
 mod state;
@@ -405,6 +406,7 @@ impl Connection {
     async fn open(&mut self, layout: &TableLayout) -> Result<Option<String>> {
         self.sql.check_names(layout)?;
         self.probe_lock(layout).await?;
+        Box::pin(self.follow_rename(layout)).await?;
 
         let name = self.sql.name(&layout.name);
         let Some(table) = self.database.describe(&name).await? else {

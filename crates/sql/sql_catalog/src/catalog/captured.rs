@@ -31,6 +31,9 @@ pub struct Captured {
     /// How its database compares its columns, by their ids.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub collations: BTreeMap<u32, Collation>,
+    /// Its names in SQL before its database renamed it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_names: Vec<String>,
 }
 
 /// Why a generation of a materialized view cannot follow a captured table.
@@ -83,6 +86,13 @@ impl Relation {
         self.stored()
             .and_then(|it| it.captured.as_ref())
             .is_some_and(|it| it.is_dropped)
+    }
+
+    /// Returns its name, and those that its source's database has taken from it.
+    pub fn present_and_former_names(&self) -> impl Iterator<Item = &String> {
+        let captured = self.stored().and_then(|it| it.captured.as_ref());
+        let former = captured.into_iter().flat_map(|it| &it.former_names);
+        std::iter::once(&self.name).chain(former)
     }
 
     /// Refuses to change the rows, the columns or the existence of a source's table.

@@ -53,7 +53,7 @@ pub enum Role {
     /// It delivers the tables and materialized views of a schema, also later ones.
     SchemaSink {
         input: String,
-        /// The names of those that it leaves out. Release 0.4.0 ignores them.
+        /// The names of those that it leaves out, also after their database has renamed them. Release 0.4.0 ignores them.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         except: BTreeSet<String>,
     },
@@ -255,7 +255,9 @@ impl Objects {
             }
             Role::SchemaSink { input, except }
                 if *input == view.schema
-                    && !except.contains(&view.name)
+                    && !view
+                        .present_and_former_names()
+                        .any(|it| except.contains(it))
                     && !view.is_dropped_at_source() =>
             {
                 Some((view.name.as_str(), &**view))

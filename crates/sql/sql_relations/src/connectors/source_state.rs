@@ -56,6 +56,7 @@ impl Journal {
                     .map(|it| it.versions)
                     .or_else(|| self.directory.versions(id))
             {
+                let former_names = self.directory.former_names(&state.name);
                 let table = StoredTable {
                     id: id.clone(),
                     versions,
@@ -67,6 +68,7 @@ impl Journal {
                         error: state.error.clone(),
                         is_dropped: state.is_dropped,
                         collations: self.directory.collations(&state.name),
+                        former_names: former_names.into_iter().map(|it| it.name).collect(),
                     }),
                 };
                 self.tables.insert(state.name.clone(), table);

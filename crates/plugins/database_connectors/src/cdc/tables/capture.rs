@@ -11,6 +11,7 @@ mod discovery;
 mod lookups;
 mod migrations;
 mod reads;
+mod renames;
 mod requests;
 mod stale;
 mod suspects;

@@ -417,7 +417,12 @@ impl Editor<'_> {
 
     fn warn_of_unknown_exceptions(&mut self, schema: &str, tables: &[String]) {
         for table in tables {
-            if self.objects.relation(schema, table).is_none() {
+            let mut own = self
+                .objects
+                .relations
+                .values()
+                .filter(|it| it.schema == schema);
+            if !own.any(|it| it.present_and_former_names().any(|name| name == table)) {
                 self.warnings.push(format!(
                     "{schema} has no table {table} now; the sink leaves out any that gets this name"
                 ));

@@ -42,6 +42,7 @@ impl Capture<'_> {
         let mut shapes = Shapes::new();
         for shape in listed {
             self.discover(&shape.id());
+            self.trace_rename(&shape);
             shapes.insert(shape.id(), shape);
         }
 
@@ -123,6 +124,7 @@ impl Capture<'_> {
         let settings = self.context.settings.clone();
         for [old, new] in &alteration.renamed_tables {
             self.change_exceptions(|it| it.rename(Source::of(&settings), old, new));
+            self.note_rename(old, new);
         }
 
         let id = &alteration.table;

@@ -13,7 +13,7 @@ use connect_api::{
 use crc_fast::{CrcAlgorithm::Crc64Nvme, checksum};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, time::Duration};
-use table::source::SourceWriter;
+use table::{FormerName, OriginalName, source::SourceWriter};
 use tokio::time::Instant;
 
 /// The origin that has the source's exceptions. No table has this name.
@@ -38,6 +38,12 @@ pub(super) struct Followed {
     /// Whether it has stopped because the statement's choice does not fit it.
     pub(super) is_misfit: bool,
     pub(super) progress: Option<Progress>,
+    /// The names from which it was renamed. Sinks follow these.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) former_names: Vec<FormerName>,
+    /// The name that MySQL's log has given it. PostgreSQL has object ids for that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) renamed_to: Option<OriginalName>,
     /// The ids of its columns before each migration that the log may not have reached yet.
     #[serde(skip)]
     pub(super) earlier_layouts: Vec<Vec<u32>>,
