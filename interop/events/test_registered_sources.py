@@ -2,6 +2,7 @@
 
 import json
 from datetime import UTC, datetime
+from decimal import Decimal
 
 import psycopg
 import pytest
@@ -12,7 +13,9 @@ from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSe
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import IntegerSerializer, MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+from pyarrow import parquet
 from subscriber import ordered, with_warnings
+from targets import Iceberg
 
 from suitekit.processes import run
 from suitekit.servers import MAINSTEM
@@ -326,3 +329,66 @@ def test_a_schema_without_fields_gives_no_source(dev, registry):
     with pytest.raises(psycopg.Error, match=r"(?s)has no fields.*rowvalue from topics.bare_text"):
         dev.query("CREATE SOURCE bare_text FROM KAFKA (topic = 'bare_text')")
     assert dev.query("SELECT rowvalue FROM topics.bare_text") == [("ada",)]
+
+
+def read_lake(dev, lake, sink):
+    dev.query(f"FLUSH {sink}")
+    return sorted(lake.read("orders"), key=lambda it: it["id"])
+
+
+def test_a_lake_gets_the_structure_and_the_digits_of_avro(dev, registry, tmp_path):
+    money = {"type": "bytes", "logicalType": "decimal", "precision": 10, "scale": 2}
+    sent = field("sent", {"type": "long", "logicalType": "timestamp-millis"})
+
+    def send_order(number, item_fields, item):
+        fields = [
+            field("id", "int"),
+            field("total", money),
+            field("items", {"type": "array", "items": record("Item", *item_fields)}),
+            field("tags", {"type": "map", "values": "long"}),
+        ]
+        order = {"id": number, "total": Decimal("20.00"), "items": [item], "tags": {"a": 2**60}}
+        send(dev, "to_lake", write_avro(registry, "to_lake", fields, order))
+        return order | {"tags": [("a", 2**60)]}
+
+    item = {"price": Decimal("19.49"), "sent": SENT}
+    first = send_order(1, [field("price", money), sent], item)
+    lake, texts = Iceberg(), Iceberg()
+    as_text = "SELECT id, total + 0 AS total, items::text, tags::text FROM to_lake"
+    files = f"FILES (url = '{tmp_path}', format = 'parquet', interval_ms = 200)"
+    into_lake, into_texts = (f"{it.into[:-1]}, table = 'orders')" for it in (lake, texts))
+    dev.query("CREATE SOURCE to_lake FROM KAFKA (topic = 'to_lake')")
+    dev.query(f"CREATE SINK nested FROM (SELECT * FROM to_lake WHERE id > 0) INTO {into_lake}")
+    dev.query(f"CREATE SINK nested_files FROM to_lake INTO {files}")
+    dev.query(f"CREATE SINK texts FROM ({as_text}) INTO {into_texts}")
+
+    assert read_lake(dev, lake, "nested") == [first]
+    assert str(lake.table("orders").schema().find_type("total")) == "decimal(10, 2)"
+    dev.query("FLUSH nested_files")
+    [file] = (tmp_path / "to_lake").rglob("*.parquet")
+    assert parquet.ParquetFile(file).read().to_pylist() == [first]
+
+    # A table that has strings keeps them, with the same JSON.
+    read_lake(dev, texts, "texts")
+    dev.query(f"CREATE OR REPLACE SINK texts FROM to_lake INTO {into_texts}")
+    later = [field("price", money), sent, field("note", ["null", "string"], default=None)]
+    second = send_order(2, later, item | {"note": "gift"})
+
+    first["items"] = [item | {"note": None}]
+    assert read_lake(dev, lake, "nested") == [first, second]
+    expected = dev.query("SELECT items::text FROM to_lake ORDER BY id")
+    assert [(it["items"],) for it in read_lake(dev, texts, "texts")] == expected
+    for sink in ["nested", "nested_files", "texts"]:
+        dev.query(f"DROP SINK {sink} DELETE TOPIC")
+
+
+def test_a_lake_gets_a_message_as_a_struct(dev, registry):
+    message = payment_class(2)(ship_to={"zip_code": "02"}, sender="bob", fee=1)
+    value = ProtobufSerializer(type(message), registry)(message, context("proto_to_lake"))
+    send(dev, "proto_to_lake", value)
+
+    lake = Iceberg()
+    query = "SELECT fee AS id, ship_to FROM proto_to_lake"
+    dev.query(f"CREATE SINK messages FROM ({query}) INTO {lake.into[:-1]}, table = 'orders')")
+    assert read_lake(dev, lake, "messages") == [{"id": 1, "ship_to": {"zip_code": "02"}}]
+    dev.query("DROP SINK messages DELETE TOPIC")

@@ -64,6 +64,9 @@ pub const INSTANT_MICROS: &str = "io.mainstem.time.InstantMicros";
 /// Names the schema of microseconds since 1970 on a clock without a zone.
 pub const LOCAL_MICROS: &str = "io.mainstem.time.LocalMicros";
 
+/// Names the schema of a struct, a list or a map that is a `jsonb` in SQL.
+pub const DOCUMENT: &str = "io.mainstem.data.Document";
+
 /// The places that `round` leaves. Iceberg and Parquet have no more, unless a type declares them.
 pub const ROUNDED_PLACES: u8 = 20;
 

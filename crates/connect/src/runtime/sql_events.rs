@@ -6,8 +6,11 @@ use super::sql_types::Types;
 use crate::{Error, Result, config_def::Settings, record::Record};
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
-use connect_api::table_sink::{ColumnType, EVENT_TARGET, KEY_FIELD, RECORDS, TargetColumn};
+use connect_api::table_sink::{
+    ColumnType, DOCUMENT, EVENT_TARGET, KEY_FIELD, RECORDS, TargetColumn,
+};
 use schema::data::{Data, Schema, Value};
+use sql_values::Type;
 use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -128,13 +131,20 @@ impl EventConverter {
 impl Layout {
     fn new(codec: EventCodec, types: Types) -> Result<Self> {
         let mut fields = Schema::structure();
-        for column in codec.columns() {
+        for (position, column) in codec.columns().iter().enumerate() {
             let target = TargetColumn {
                 column_type: ColumnType::Sql(column.kind),
                 modifier: column.modifier,
                 ..TargetColumn::default()
             };
-            fields = fields.field(&column.name, types.schema(&target));
+            let schema = match codec.shape(position) {
+                Some(shape) if column.kind == Type::Jsonb => {
+                    types.shaped_schema(shape)?.with_name(DOCUMENT)
+                }
+                Some(shape) => types.shaped_schema(shape)?,
+                None => types.schema(&target),
+            };
+            fields = fields.field(&column.name, schema);
         }
         Ok(Self {
             schema: Arc::new(fields.build()?),
@@ -146,7 +156,10 @@ impl Layout {
         let fields = self.schema.fields().into_iter().flatten();
         let mut values = Vec::with_capacity(row.len());
         for ((value, column), field) in row.iter().zip(self.codec.columns()).zip(fields) {
-            values.push(types.field_value(&column.name, value, column.kind, &field.schema)?);
+            values.push(match self.codec.shape(values.len()) {
+                Some(shape) => types.shaped_value(&column.name, value, shape, &field.schema)?,
+                None => types.field_value(&column.name, value, column.kind, &field.schema)?,
+            });
         }
         Ok(Data::new(
             Arc::clone(&self.schema),

@@ -4,6 +4,7 @@ use crate::{Error, Result, config_def::Settings};
 use connect_api::table_sink::{self, TargetColumn};
 use schema::data::{Kind, Logical, Schema, Value};
 use sql_values::{Type, Zone};
+use table::events::Shape;
 
 /// What a column with a fixed scale gets for a `numeric` that declares none. It holds a quotient.
 const DEFAULT_DIGITS: (i32, i32) = (38, 20);
@@ -53,8 +54,7 @@ impl Types {
                     DEFAULT_DIGITS
                 };
                 let (precision, scale) = column.digits().unwrap_or(default);
-                Schema::decimal(scale)
-                    .with_parameter("connect.decimal.precision", precision.to_string())
+                decimal(precision, scale)
             }
             (Type::Bytea, _) => Schema::bytes(),
             (Type::Date, Self::Bson | Self::Columnar) => Schema::date(),
@@ -78,6 +78,69 @@ impl Types {
             _ => Schema::string(),
         };
         schema.optional()
+    }
+
+    /// Returns the schema for what a registered schema has declared.
+    pub(super) fn shaped_schema(self, shape: &Shape) -> Result<Schema> {
+        let schema = match shape {
+            Shape::Scalar(kind) => self.schema_of(*kind, &TargetColumn::default()),
+            Shape::Decimal { precision, scale } => decimal(*precision, *scale),
+            Shape::List { items } => Schema::array(self.shaped_schema(items)?),
+            Shape::Map { values } => Schema::map(Schema::string(), self.shaped_schema(values)?),
+            Shape::Struct { members } => {
+                let mut fields = Schema::structure();
+                for member in members {
+                    fields = fields.field(&member.name, self.shaped_schema(&member.shape)?);
+                }
+                fields.build()?
+            }
+        };
+        Ok(schema.optional())
+    }
+
+    /// Converts a value that has a shape, and the schema for that. `column` has the value.
+    pub(super) fn shaped_value(
+        self,
+        column: &str,
+        value: &sql_values::Value,
+        shape: &Shape,
+        schema: &Schema,
+    ) -> Result<Value> {
+        let parts = value.items();
+        Ok(match (shape, schema.kind()) {
+            _ if value.is_null() => Value::Null,
+            (Shape::Scalar(kind), _) => self.field_value(column, value, *kind, schema)?,
+            (Shape::Decimal { .. }, _) => self.field_value(column, value, Type::Numeric, schema)?,
+            (Shape::List { items }, Kind::Array(of_items)) => {
+                let convert = |part| self.shaped_value(column, part, items, of_items);
+                Value::Array(parts.iter().map(convert).collect::<Result<_>>()?)
+            }
+            (Shape::Map { values }, Kind::Map(_, of_values)) => {
+                let mut entries = Vec::with_capacity(parts.len() / 2);
+                for [key, part] in parts.as_chunks::<2>().0 {
+                    let converted = self.shaped_value(column, part, values, of_values)?;
+                    entries.push((Value::string(key.as_str()), converted));
+                }
+                Value::Map(entries.into())
+            }
+            (Shape::Struct { members }, Kind::Struct(fields)) if parts.len() == members.len() => {
+                let mut converted = Vec::with_capacity(parts.len());
+                for ((part, member), field) in parts.iter().zip(members).zip(fields) {
+                    converted.push(self.shaped_value(
+                        column,
+                        part,
+                        &member.shape,
+                        &field.schema,
+                    )?);
+                }
+                Value::Struct(converted.into())
+            }
+            _ => {
+                return Err(Error::new(format!(
+                    "the event's value of {column} is damaged"
+                )));
+            }
+        })
     }
 
     /// Converts the value of a column. Such values as NaN, infinity and nested arrays keep their
@@ -151,6 +214,10 @@ impl Types {
             _ => value.to_text(kind, &Zone::utc()).into(),
         })
     }
+}
+
+fn decimal(precision: i32, scale: i32) -> Schema {
+    Schema::decimal(scale).with_parameter("connect.decimal.precision", precision.to_string())
 }
 
 /// Returns a string with the name by which a sink chooses the type of a new column.

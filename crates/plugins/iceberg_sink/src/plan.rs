@@ -11,7 +11,7 @@ use connect_api::{
     config_def::{Config, Settings, tolerates_errors},
     loss::AcceptedLosses,
     record::Record,
-    table_sink::MANIFEST,
+    table_sink::{EVENT_TARGET, MANIFEST},
 };
 use file_io::{format::excerpt, settings::refusal};
 use java::regex::AnchoredPattern;
@@ -91,6 +91,7 @@ impl Plan {
                 ignores_case: config.boolean("iceberg.tables.schema-case-insensitive"),
                 forces_optional: config.boolean("iceberg.tables.schema-force-optional"),
                 rounds: config.boolean("iceberg.tables.rounding-enabled"),
+                keeps_precision: config.settings().contains_key(EVENT_TARGET),
                 timestamp_unit: timestamp_unit(config),
                 time_offsets: match config.lowercase(TIME_OFFSETS).as_str() {
                     "utc" => TimeOffsets::Utc,

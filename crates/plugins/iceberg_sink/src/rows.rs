@@ -3,6 +3,7 @@
 pub(super) mod change;
 pub(super) mod column_types;
 pub(super) mod convert;
+mod document;
 pub(super) mod evolve;
 pub(super) mod scalar;
 
@@ -26,6 +27,8 @@ pub(crate) struct Rules {
     pub(super) forces_optional: bool,
     pub(super) replaces_null: bool,
     pub(super) rounds: bool,
+    /// Whether a new column has the precision that its field declares, and not the largest.
+    pub(super) keeps_precision: bool,
     /// The nanoseconds that a plain integer counts in a timestamp. `None` is for milliseconds.
     pub(super) timestamp_unit: Option<i64>,
     pub(super) time_offsets: TimeOffsets,

@@ -20,5 +20,5 @@ pub mod sample_check;
 mod shortcuts;
 mod typed;
 pub mod values;
-mod writer_schema;
+pub(crate) mod writer_schema;
 mod writer_schemas;

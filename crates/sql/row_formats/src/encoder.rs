@@ -26,6 +26,7 @@ use std::{
     borrow::Cow,
     sync::{Arc, atomic::AtomicBool},
 };
+use table::events::Shapes;
 
 /// Writes the keys or the values of one topic.
 #[derive(Debug)]
@@ -188,8 +189,19 @@ impl RowEncoder {
     /// Returns an encoder for the events of a connector. If it `is_columnar`, it fails for a row
     /// that Parquet or Iceberg cannot hold.
     pub fn connector_rows(columns: &[Column], is_columnar: bool) -> Self {
+        Self::of_events(EventEncoder::new(columns, is_columnar, &Shapes::new()))
+    }
+
+    /// Returns an encoder for the events of a lake, whose values have these shapes already. Only a
+    /// sink that was created after the upgrade's confirmation has any.
+    pub(crate) fn shaped_rows(columns: &[Column], shapes: &Shapes) -> Self {
+        Self::of_events(EventEncoder::new(columns, true, shapes))
+            .with_confirmation(Arc::new(AtomicBool::new(true)))
+    }
+
+    fn of_events(encoder: EventEncoder) -> Self {
         Self {
-            format: FormatEncoder::Events(Box::new(EventEncoder::new(columns, is_columnar))),
+            format: FormatEncoder::Events(Box::new(encoder)),
             is_key: false,
         }
     }
@@ -230,7 +242,7 @@ impl RowEncoder {
         let mut rounded = Cow::Borrowed(row);
         let has_fixed_scale = match &self.format {
             FormatEncoder::Registered(_) => true,
-            FormatEncoder::Events(encoder) => encoder.is_columnar(),
+            FormatEncoder::Events(encoder) => encoder.is_columnar,
             _ => false,
         };
         if !has_fixed_scale {

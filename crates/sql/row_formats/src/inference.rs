@@ -3,7 +3,7 @@
 //! A topic's bare name, its table in the schema `topics` and a source with `*` all begin here.
 pub mod columns;
 mod plain;
-mod registered;
+pub(crate) mod registered;
 #[cfg(test)]
 mod tests;
 

@@ -10,6 +10,7 @@
 //! | `decoding` | The decoder of sources. |
 //! | `encoder` (each one module) | The encoder of sinks. |
 //! | `inference` (each one module) | The formats and the columns of a topic that nobody has declared. |
+//! | `lake` (each one module) | The events of a sink into a lake, with the structure that their source's schema declares. |
 //! | `view_topic` | The records of a materialized view's topic. |
 //!
 //! It opens no connection. It blocks only on the schema registry that its caller passes in.
@@ -26,6 +27,7 @@ pub mod encoder;
 pub mod errors;
 pub mod findings;
 pub mod inference;
+pub mod lake;
 pub mod record_parts;
 pub mod source;
 pub mod target;

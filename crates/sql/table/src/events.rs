@@ -9,6 +9,10 @@
 //!
 //! Until an upgrade from release 0.5.0 is confirmed, a value is a JSON object instead, as in a
 //! table's topic. Dead letters keep that form, because people read them.
+mod shape;
+
+pub use shape::{Member, Shape, Shapes};
+
 use crate::{
     Loss, Result, TableColumn,
     journal::to_json,
@@ -28,6 +32,8 @@ const BINARY_MARK: u8 = 0;
 #[derive(Serialize, Deserialize)]
 struct Heading {
     names: Vec<String>,
+    #[serde(default, skip_serializing_if = "Shapes::is_empty")]
+    shapes: Shapes,
 }
 
 /// Returns the value of [`TYPES_HEADER`].
@@ -59,16 +65,18 @@ pub struct EventWriter {
 }
 
 impl EventWriter {
-    /// Returns the writer for these columns.
-    pub fn new(columns: &[Column]) -> Self {
+    /// Returns the writer for these columns. Those with a shape need values of that.
+    pub fn new(columns: &[Column], shapes: &Shapes) -> Self {
         let heading = to_json(&Heading {
             names: columns.iter().map(|it| it.name.clone()).collect(),
+            shapes: shapes.clone(),
         });
         let length = (heading.len() as u32).to_be_bytes();
 
         let mut printed = Vec::new();
         for (position, column) in columns.iter().enumerate() {
-            if column.kind == Type::Jsonb || stored_column(column).kind() != column.kind {
+            let is_document = column.kind == Type::Jsonb && !shapes.contains_key(&position);
+            if is_document || stored_column(column).kind() != column.kind {
                 printed.push((position, column.kind));
             }
         }
@@ -100,19 +108,19 @@ pub struct EventCodec {
     /// `None` for events in JSON.
     heading: Option<Vec<u8>>,
     columns: Vec<Column>,
+    shapes: Shapes,
 }
 
 impl EventCodec {
     /// Returns the codec for a record with this [`TYPES_HEADER`] and this value.
     pub fn of(header: &[u8], value: &[u8]) -> Result<Self> {
         let heading = split(value)?.0;
-        let names = match heading {
-            Some(json) => {
-                let heading: Heading =
-                    serde_json::from_slice(json).map_err(|_| Loss::Unreadable)?;
-                heading.names
-            }
-            None => Members::read(value)?.names().map(str::to_owned).collect(),
+        let Heading { names, shapes } = match heading {
+            Some(json) => serde_json::from_slice(json).map_err(|_| Loss::Unreadable)?,
+            None => Heading {
+                names: Members::read(value)?.names().map(str::to_owned).collect(),
+                shapes: Shapes::new(),
+            },
         };
 
         let mut types = str::from_utf8(header)
@@ -123,12 +131,18 @@ impl EventCodec {
             header: header.to_vec(),
             heading: heading.map(<[u8]>::to_vec),
             columns: columns.collect::<Option<_>>().ok_or(Loss::Unreadable)?,
+            shapes,
         })
     }
 
     /// Returns the columns of its events.
     pub fn columns(&self) -> &[Column] {
         &self.columns
+    }
+
+    /// Returns the shape of the column at a position, if its values have one.
+    pub fn shape(&self, position: usize) -> Option<&Shape> {
+        self.shapes.get(&position)
     }
 
     /// Returns the row of a record, or `None` if that needs another codec. A document can come as
@@ -175,7 +189,12 @@ pub fn event_as_json(header: &[u8], value: &[u8]) -> Option<Vec<u8>> {
             json.push(b',');
         }
         json.extend(label(&column.name));
-        write_cell(value, column.kind, &utc, &mut json);
+        match codec.shape(position) {
+            Some(shape) if column.kind == Type::Jsonb && !value.is_null() => {
+                write_cell(&shape.json(value).into(), column.kind, &utc, &mut json);
+            }
+            _ => write_cell(value, column.kind, &utc, &mut json),
+        }
     }
     json.push(b'}');
     Some(json)
@@ -225,7 +244,7 @@ mod tests {
         let row = codec.decode(&header, JSON.as_bytes()).unwrap().unwrap();
 
         let mut value = Vec::new();
-        EventWriter::new(&columns()).write(row, &mut value);
+        EventWriter::new(&columns(), &Shapes::new()).write(row, &mut value);
         (header, value)
     }
 
@@ -238,6 +257,24 @@ mod tests {
         let codec = EventCodec::of(&header, &value).unwrap();
         assert_eq!(codec.columns(), columns());
         assert_eq!(codec.decode(&header, JSON.as_bytes()).unwrap(), None);
+    }
+
+    #[test]
+    fn a_shape_travels_with_its_event() {
+        let shape = r#"{"members":[{"name":"a","type":{"items":"int4"}}]}"#;
+        let shapes = Shapes::from([(3, serde_json::from_str(shape).unwrap())]);
+        let (header, plain) = binary_event();
+        let codec = EventCodec::of(&header, &plain).unwrap();
+        let mut row = codec.decode(&header, &plain).unwrap().unwrap();
+        row[3] = Value::array(vec![Value::array(vec![Value::Int(1)])]);
+
+        let mut value = Vec::new();
+        EventWriter::new(&columns(), &shapes).write(row, &mut value);
+        assert_eq!(
+            EventCodec::of(&header, &value).unwrap().shape(3),
+            shapes.get(&3)
+        );
+        assert_eq!(event_as_json(&header, &value), Some(JSON.into()));
     }
 
     #[test]

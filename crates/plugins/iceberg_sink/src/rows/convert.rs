@@ -1,6 +1,6 @@
 //! Converts the value of a record to a row.
 
-use super::{Rules, TimeOffsets, members, part, scalar};
+use super::{Rules, TimeOffsets, document, members, part, scalar};
 use crate::spec::column::{Column, Type};
 use connect_api::placeholder::is_placeholder;
 use file_io::format::{excerpt, or_default};
@@ -177,6 +177,7 @@ impl Converter {
                 }
                 Value::unique_map(converted.into())
             }
+            (Type::String, _) if let Some(text) = document::text(view) => text.into(),
             _ => self.scalar(column, view)?,
         })
     }

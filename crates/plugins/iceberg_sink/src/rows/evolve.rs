@@ -94,7 +94,13 @@ impl Evolution {
         if self.last_id > MAX_COLUMN_ID {
             return None;
         }
-        let kind = primitive(view).or_else(|| self.nested(view))?;
+        let mut kind = primitive(view).or_else(|| self.nested(view))?;
+        if let Type::Decimal { precision, scale } = &mut kind
+            && self.rules.keeps_precision
+        {
+            *precision = declared_precision(view).clamp((*scale).max(1), MAX_PRECISION);
+        }
+
         self.last_id += 1;
         let is_required =
             !self.rules.forces_optional && view.schema.is_some_and(|schema| !schema.is_optional());
@@ -153,12 +159,7 @@ impl Evolution {
             Type::Int if primitive(view) == Some(Type::Long) => *kind = Type::Long,
             Type::Float if primitive(view) == Some(Type::Double) => *kind = Type::Double,
             Type::Decimal { precision, .. } => {
-                let declared = view
-                    .schema
-                    .and_then(|schema| schema.parameter(DECIMAL_PRECISION)?.parse::<i32>().ok());
-                *precision = declared
-                    .unwrap_or(MAX_PRECISION)
-                    .clamp(*precision, MAX_PRECISION);
+                *precision = declared_precision(view).clamp(*precision, MAX_PRECISION);
             }
             _ => {}
         }
@@ -232,6 +233,13 @@ fn fields(view: View<'_>) -> Vec<(&Text, View<'_>)> {
             .collect(),
         None => members(view).collect(),
     }
+}
+
+fn declared_precision(view: View<'_>) -> i32 {
+    let declared = view.schema.and_then(|it| it.parameter(DECIMAL_PRECISION));
+    declared
+        .and_then(|it| it.parse().ok())
+        .unwrap_or(MAX_PRECISION)
 }
 
 fn depth(columns: &[Column]) -> usize {

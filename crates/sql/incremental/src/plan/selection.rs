@@ -53,6 +53,44 @@ impl ViewPlan {
         }
         true
     }
+
+    /// Returns the index of the source that has all values of a column of its events, and the
+    /// index of that column in the source's table.
+    pub fn source_column(&self, column: usize) -> Option<(usize, usize)> {
+        let steps = &self.0.layout.steps;
+        let emitted = steps.iter().find(|it| it.kind == StepKind::Emit)?.inputs[0];
+        self.source_column_at(emitted, usize::from(self.has_origin(emitted)) + column)
+    }
+
+    fn source_column_at(&self, number: usize, column: usize) -> Option<(usize, usize)> {
+        let step = &self.0.layout.steps[number];
+        match &step.kind {
+            StepKind::Compute(Operation::Scan(source)) => {
+                let position = column.checked_sub(usize::from(self.has_origin(number)))?;
+                Some((*source, *self.sources()[*source].columns.get(position)?))
+            }
+            StepKind::Compute(Operation::Map(values)) => {
+                self.source_column_at(step.inputs[0], values.get(column)?.as_column()?)
+            }
+            StepKind::Compute(Operation::Join(join)) => match column.checked_sub(join.widths[0]) {
+                None => self.source_column_at(step.inputs[0], column),
+                Some(_) if join.kind == JoinType::Mark => None,
+                Some(on_right) => self.source_column_at(step.inputs[1], on_right),
+            },
+            StepKind::Compute(Operation::Aggregate(it)) if column >= it.key_count => None,
+            StepKind::Compute(Operation::Aggregate(_) | Operation::Union) => {
+                let mut found = step
+                    .inputs
+                    .iter()
+                    .map(|it| self.source_column_at(*it, column));
+                let first = found.next()?;
+                found.all(|it| it == first).then_some(first)?
+            }
+            // The others keep the positions of their columns. Further down, no step has one that
+            // they append.
+            _ => self.source_column_at(*step.inputs.first()?, column),
+        }
+    }
 }
 
 /// A key of an inner join is also shown by its equal on the right side.

@@ -147,6 +147,20 @@ fn a_partition_and_a_place_identify_an_upsert() {
 }
 
 #[test]
+fn an_unchanged_column_is_followed_to_its_source() {
+    for sql in [
+        "SELECT price + 1, price AS renamed FROM events WHERE n > 0",
+        "SELECT DISTINCT ON (id) price + 1, price FROM events",
+        "SELECT extra, price FROM events, generate_series(1, n) extra",
+    ] {
+        let plan = Database::default().sink(sql, 2, &[]).unwrap();
+        let (source, column) = plan.source_column(1).expect(sql);
+        assert_eq!(plan.sources()[source].table.columns[column].name, "price");
+        assert_eq!(plan.source_column(0), None, "{sql}");
+    }
+}
+
+#[test]
 fn quotients_are_followed_to_the_columns_of_a_sink() {
     let quotients = |sql: &str| {
         let plan = Database::default().sink(sql, 1, &[]).unwrap();

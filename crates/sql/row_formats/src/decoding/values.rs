@@ -20,7 +20,7 @@ pub(super) const DAYS: RangeInclusive<i64> = -719_162..=2_932_896;
 
 /// Whose conventions a document follows.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Conventions {
+pub(crate) enum Conventions {
     Plain,
     /// A string has PostgreSQL's text of any type, also of `jsonb`.
     TableRows,
@@ -37,7 +37,7 @@ impl Conventions {
     }
 }
 
-pub(super) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
+pub(crate) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
     let parse = |text: &str| parse_text(text, kind);
     let is_debezium = conventions.is_debezium();
     let lacks_schema = conventions == Conventions::DebeziumWithoutSchema;

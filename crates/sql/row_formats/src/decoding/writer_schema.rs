@@ -31,7 +31,7 @@ use std::sync::{
 /// The records of a schema with so many fields need no allocation.
 const FIELDS_ON_STACK: usize = 24;
 
-pub(super) enum ParsedSchema {
+pub(crate) enum ParsedSchema {
     /// With Connect's model of it.
     Avro(Avro, Arc<Schema>),
     Protobuf(Box<File>),
@@ -100,7 +100,7 @@ pub(super) enum Sign {
 
 impl ParsedSchema {
     /// It blocks on the registry for references. The schema must be one of Avro or Protobuf.
-    pub(super) fn new(
+    pub(crate) fn new(
         registry: &dyn Registry,
         definition: &Definition,
     ) -> Result<Self, schema::Error> {

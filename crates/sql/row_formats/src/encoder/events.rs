@@ -10,13 +10,14 @@ use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering::Relaxed},
 };
-use table::events::EventWriter;
+use table::events::{EventWriter, Shapes};
 
 #[derive(Debug)]
 pub(super) struct EventEncoder {
     columns: Vec<Column>,
-    /// The type of each column in the target, if that can refuse a value.
-    fields: Option<Vec<FieldType>>,
+    pub is_columnar: bool,
+    /// The columns whose types in the target can refuse a value, by their positions.
+    checked: Vec<(usize, FieldType)>,
     binary: EventWriter,
     /// The only form that a worker of release 0.5.0 reads.
     json: JsonEncoder,
@@ -24,19 +25,26 @@ pub(super) struct EventEncoder {
 }
 
 impl EventEncoder {
-    pub(super) fn new(columns: &[Column], is_columnar: bool) -> Self {
-        let fields = columns.iter().map(|it| FieldType::of(it.kind, it.modifier));
+    /// The values of the columns with `shapes` are known to fit those.
+    pub(super) fn new(columns: &[Column], is_columnar: bool, shapes: &Shapes) -> Self {
+        let mut checked = Vec::new();
+        for (position, column) in columns.iter().enumerate() {
+            let field = FieldType::of(column.kind, column.modifier);
+            // Text holds any value, and printing a document only to see that would be costly.
+            let holds_all = matches!(field, FieldType::Text(_)) || shapes.contains_key(&position);
+            if is_columnar && !holds_all {
+                checked.push((position, field));
+            }
+        }
+
         Self {
             columns: columns.to_vec(),
-            fields: is_columnar.then(|| fields.collect()),
-            binary: EventWriter::new(columns),
+            is_columnar,
+            checked,
+            binary: EventWriter::new(columns, shapes),
             json: JsonEncoder::new(columns, JsonStyle::TableRow),
             is_upgrade_confirmed: Arc::default(),
         }
-    }
-
-    pub(super) fn is_columnar(&self) -> bool {
-        self.fields.is_some()
     }
 
     pub(super) fn encode<'a>(
@@ -56,14 +64,11 @@ impl EventEncoder {
     }
 
     fn check(&self, row: &[Value]) -> Result<(), EncodeError> {
-        let fields = self.fields.iter().flatten();
-        for ((field, column), value) in fields.zip(&self.columns).zip(row) {
-            // Text holds any value, and printing a document only to see that would be costly.
-            if !matches!(field, FieldType::Text(_)) {
-                field
-                    .convert(value, Format::Avro)
-                    .map_err(|misfit| misfit.in_column(column, value))?;
-            }
+        for (position, field) in &self.checked {
+            let value = &row[*position];
+            field
+                .convert(value, Format::Avro)
+                .map_err(|misfit| misfit.in_column(&self.columns[*position], value))?;
         }
         Ok(())
     }

@@ -187,13 +187,13 @@ fn message_like(codec: &Codec, id: i32, sampled: &Schema) -> Option<Arc<Schema>>
     messages.find(|it| it.name() == sampled.name())
 }
 
-fn oneof_members(field: &Schema) -> Option<&Fields> {
+pub(crate) fn oneof_members(field: &Schema) -> Option<&Fields> {
     let is_oneof = field.name()?.starts_with(ONEOF_PREFIX);
     field.fields().filter(|_| is_oneof)
 }
 
 /// An array of scalars is an array, and any other container is `jsonb`.
-fn connect_type(schema: &Schema) -> Type {
+pub(crate) fn connect_type(schema: &Schema) -> Type {
     // Connect's model has these as signed integers.
     match schema
         .parameter(PROTOBUF_TYPE)

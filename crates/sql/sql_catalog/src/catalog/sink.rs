@@ -63,6 +63,10 @@ pub struct SinkOutput {
     /// hash chooses one, as release 0.5.0 always does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_partitions: bool,
+    /// Whether a lake gets the structs and the digits that its source's schema declares. A sink of
+    /// release 0.5.0 has written those as text and as `decimal(38, 20)`, and goes on with that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_structure: bool,
     /// The number of partitions that the topic had at first.
     pub partitions: i32,
     /// Upserts stay in so many partitions when their topic gains more, so that a key never moves.

@@ -249,6 +249,11 @@ impl Registry for WaitingRegistry {
         self.wait.call(&|| self.inner.latest(subject), is_not_found)
     }
 
+    fn versions(&self, subject: &str) -> Result<Vec<i32>, Error> {
+        self.wait
+            .call(&|| self.inner.versions(subject), is_not_found)
+    }
+
     /// A schema that exists has all that it references.
     fn version(&self, subject: &str, version: i32) -> Result<Version, Error> {
         self.wait

@@ -436,6 +436,7 @@ fn kind_of(new: &NewView, result_log_id: String, partitions: i32) -> Result<Defi
         inherits_parts: new.inherits_parts || sink.passes_records(),
         drops_hidden_keys: false,
         keeps_partitions: false,
+        keeps_structure: false,
         partitions,
         upsert_partitions: None,
         retention_ms: None,

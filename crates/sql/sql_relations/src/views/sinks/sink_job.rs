@@ -1,11 +1,12 @@
 //! Gives the workers of a sink their encoders, and the offsets at which they go on.
-use super::passed_schemas::schema_provider;
+use super::{lake_columns::source_fields, passed_schemas::schema_provider};
 use crate::views::succession::handover::resumptions;
 use bytes::Bytes;
 use incremental::ViewPlan;
 use query::{Column, Result, Value};
 use row_formats::{
     encoder::{EncodeError, Encoded, RowEncoder},
+    lake::LakeEncoder,
     target::Topic,
 };
 use schema::registry::Registry;
@@ -34,10 +35,15 @@ pub(crate) fn sink_job(
     let waiting = registry.map(|it| wait.around(it));
     let Encoders { key, value } =
         Encoders::new(&view.plan, &view.topic, &output.layout, waiting.as_ref())?;
+    let quotients = quotient_columns(view, objects);
+    let fields = source_fields(view, output, objects);
     let value = match value {
+        Some(_) if let Some(registry) = waiting.clone().filter(|_| !fields.is_empty()) => {
+            let encoder = LakeEncoder::new(view.plan.columns(), fields, quotients, registry);
+            ValueSource::Rows(Box::new(LakeWriter(encoder)))
+        }
         Some(encoder) => {
             let encoder = encoder.with_confirmation(is_upgrade_confirmed);
-            let quotients = quotient_columns(view, objects);
             ValueSource::Rows(Box::new(ValueEncoder { encoder, quotients }))
         }
         None => ValueSource::Original(schema_provider(view, registry, wait)),
@@ -112,6 +118,8 @@ struct ValueEncoder {
     /// The columns that may be rounded to fit the format.
     quotients: Vec<usize>,
 }
+
+struct LakeWriter(LakeEncoder);
 
 struct KeyEncoder {
     encoder: RowEncoder,
@@ -193,6 +201,13 @@ impl RowWriter for ValueEncoder {
     fn write(&self, row: &[Value], out: &mut Vec<u8>) -> std::result::Result<bool, WriteError> {
         let row = self.encoder.with_rounded(row, &self.quotients);
         Ok(self.encoder.encode(row.iter(), out).map_err(write_error)? == Encoded::Bytes)
+    }
+}
+
+impl RowWriter for LakeWriter {
+    fn write(&self, row: &[Value], out: &mut Vec<u8>) -> std::result::Result<bool, WriteError> {
+        self.0.encode(row, out).map_err(write_error)?;
+        Ok(true)
     }
 }
 

@@ -7,7 +7,7 @@ use sql_catalog::{
     catalog::{
         definition::{Definition, DefinitionKind, Extent},
         errors::system_error,
-        sink::RETENTION,
+        sink::{RETENTION, ValueEncoding},
     },
     engine::NewTopic,
     views::{
@@ -99,6 +99,7 @@ impl ViewCreator<'_> {
             &mut kind
         {
             output.retention_ms = retention_ms;
+            output.keeps_structure = self.keeps_structure(&new, output.layout.encoding).await;
         }
 
         let now = self.context.environment.now().unsigned_abs();
@@ -123,6 +124,19 @@ impl ViewCreator<'_> {
             },
             None => next,
         })
+    }
+
+    /// A replacement keeps the types that its target has. After a rollback, the earlier release
+    /// would write others.
+    async fn keeps_structure(&self, new: &NewView, encoding: ValueEncoding) -> bool {
+        if let Some(output) = new.previous.as_deref().and_then(Definition::output) {
+            return output.keeps_structure;
+        }
+
+        let commands = &self.context.commands;
+        let check = Box::pin(commands.check_new_format("a sink with nested types"));
+        matches!(encoding, ValueEncoding::ConnectorRows { is_columnar: true })
+            && check.await.is_ok()
     }
 
     /// Refuses a replacement that would miss or repeat events. Returns a loss that is accepted.

@@ -1,0 +1,86 @@
+//! Pure: what a schema of Avro or Protobuf declares about a column, beyond its type in SQL.
+//!
+//! In an event, the value of a struct is an array with one element for each member. That of a map
+//! is an array in which keys and values alternate.
+use serde::{Deserialize, Serialize};
+use sql_values::{
+    Type, Value, Zone,
+    data::json::{encode, list, quote},
+};
+use std::collections::BTreeMap;
+
+/// The shapes of some columns, by their positions.
+pub type Shapes = BTreeMap<usize, Shape>;
+
+/// The type that a value has in a lake. Each can be NULL.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Shape {
+    /// A type without parts, other than `numeric`. A `jsonb` is its text.
+    Scalar(Type),
+    /// An exact number.
+    Decimal {
+        /// The maximum number of its digits.
+        precision: i32,
+        /// The number of those after the point.
+        scale: i32,
+    },
+    /// A record or a message.
+    Struct {
+        /// There is at least one.
+        members: Vec<Member>,
+    },
+    /// An array.
+    List {
+        /// The shape of its elements.
+        items: Box<Shape>,
+    },
+    /// Its keys are text.
+    Map {
+        /// The shape of its values.
+        values: Box<Shape>,
+    },
+}
+
+/// A field of a struct.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Member {
+    /// Its name in the schema, and in the target.
+    pub name: String,
+    /// Its key in the source's `jsonb`. Only the writer of events needs it.
+    #[serde(skip)]
+    pub key: String,
+    /// Its type.
+    #[serde(rename = "type")]
+    pub shape: Shape,
+}
+
+impl Shape {
+    /// Returns a value of this shape as JSON.
+    pub(super) fn json(&self, value: &Value) -> String {
+        let parts = value.items();
+        match self {
+            _ if value.is_null() => "null".to_owned(),
+            Self::Scalar(kind) => encode(value, *kind, &Zone::utc()),
+            Self::Decimal { .. } => encode(value, Type::Numeric, &Zone::utc()),
+            Self::List { items } => {
+                list(["[", ", ", "]"], &mut parts.iter().map(|it| items.json(it)))
+            }
+            Self::Struct { members } => {
+                let entries = members.iter().zip(parts);
+                object(
+                    entries.map(|(member, part)| (member.name.as_str(), member.shape.json(part))),
+                )
+            }
+            Self::Map { values } => {
+                let entries = parts.as_chunks::<2>().0.iter();
+                object(entries.map(|[key, part]| (key.as_str(), values.json(part))))
+            }
+        }
+    }
+}
+
+fn object<'a>(entries: impl Iterator<Item = (&'a str, String)>) -> String {
+    let mut members = entries.map(|(key, json)| format!("{}: {json}", quote(key)));
+    list(["{", ", ", "}"], &mut members)
+}
