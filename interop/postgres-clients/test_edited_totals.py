@@ -58,7 +58,7 @@ class TestAges:
         shop.define(COUNTED, KEEP)
         shop.sell(1, 10)
 
-        mean = totals("sum(amount), count(*), sum(amount) / count(*) AS mean")
+        mean = totals("sum(amount), count(amount), sum(amount) / count(amount) AS mean")
         with pytest.raises(psycopg.Error, match="add WITH .history = 'keep'"):
             shop.define(mean)
         shop.define(mean, KEEP)
@@ -74,8 +74,8 @@ class TestAges:
 
         counted = f"({COUNTED}) c"
         for query in [
-            f"{TOTALS} HAVING count(*) > 5",
-            f"{TOTALS} HAVING sum(amount) > 9 * count(*)",
+            f"{TOTALS} HAVING count(amount) > 5",
+            f"{TOTALS} HAVING sum(amount) > 9 * count(amount)",
             f"{TOTALS} HAVING max(t) < now()",
             f"{COUNTED} ORDER BY 3 LIMIT 1",
             f"{COUNTED} ORDER BY 2, 3 LIMIT 1",
@@ -90,7 +90,7 @@ class TestAges:
 
     def test_rows_that_only_young_totals_choose_come_with_a_warning(self, shop: Shop) -> None:
         shop.age(TOTALS)
-        shop.define(totals("max(amount)", "HAVING count(*) > 0"), KEEP)
+        shop.define(totals("max(amount)", "HAVING count(amount) > 0"), KEEP)
         shop.sell(2, 7)
         assert shop.read() == [(2, 7)]
         assert "chooses its rows by totals that lack records" in shop.warnings
@@ -101,11 +101,11 @@ class TestAges:
             "SELECT window_start, sum(amount){} FROM TUMBLE(sales, t, INTERVAL '1 day') GROUP BY 1"
         )
         shop.age(daily.format(""))
-        shop.define(daily.format(", count(*)"), KEEP)
+        shop.define(daily.format(", count(amount)"), KEEP)
         with pytest.raises(psycopg.Error, match="cannot apply, because"):
-            shop.define(daily.format(", count(*)") + " HAVING count(*) > 0")
+            shop.define(daily.format(", count(amount)") + " HAVING count(amount) > 0")
 
-        shop.define(daily.format(", count(*), sum(amount) / count(*) AS mean"), KEEP)
+        shop.define(daily.format(", count(amount), sum(amount) / count(amount) AS mean"), KEEP)
         shop.sell(1, 8, day=2)
         assert shop.read(columns="sum, count, mean") == [(1000, None, None), (58, 1, 8)]
 

@@ -22,7 +22,7 @@ from suitekit.web import fetch
 NUMBERS = count()
 KEEP = "WITH (history = 'keep')"
 TOTALS = "SELECT shop, sum(amount) FROM sales GROUP BY 1"
-COUNTED = "SELECT shop, sum(amount), count(*) FROM sales GROUP BY 1"
+COUNTED = "SELECT shop, sum(amount), count(amount) FROM sales GROUP BY 1"
 JOINED = "sales JOIN shops ON id = shop"
 COLUMNS = "shop int, amount int, t timestamp"
 TIMED = f"{COLUMNS}, WATERMARK FOR t AS t"
@@ -88,7 +88,7 @@ def shop(dev: Dev) -> Shop:
 class TestFromNowOn:
     def test_an_aggregate_begins_empty_and_a_filter_spares_the_past(self, shop: Shop) -> None:
         shop.age(TOTALS)
-        query = "SELECT count(*), shop, sum(amount) FROM sales WHERE amount < 9 GROUP BY 2"
+        query = "SELECT count(amount), shop, sum(amount) FROM sales WHERE amount < 9 GROUP BY 2"
         with pytest.raises(psycopg.Error, match="add WITH .history = 'keep'"):
             shop.define(query)
 
@@ -101,10 +101,21 @@ class TestFromNowOn:
         assert shop.read() == [(0, 2, 50), (1, 1, 1001)]
         assert "count since then: count" in str(shop.sql("DESCRIBE revenue EXTENDED"))
 
+    @pytest.mark.parametrize("partitions", [1, 2])
+    @pytest.mark.parametrize("groups", ["", "GROUP BY shop"], ids=["all", "shops"])
+    def test_a_count_of_rows_has_its_past(self, shop: Shop, groups: str, partitions: int) -> None:
+        options = f"WITH (partitions = {partitions})"
+        total = "SELECT shop, sum(amount)" if groups else "SELECT sum(amount)"
+        shop.age(f"{total} FROM sales {groups}", options)
+        shop.define(f"{total}, count(*) FROM sales {groups}", options)
+        shop.sell(1, 1)
+        assert shop.read() == ([(1, 1001, 2), (2, 50, 1)] if groups else [(1051, 3)])
+        assert "lacks records" not in shop.warnings
+
     def test_a_ratio_of_an_old_and_a_new_aggregate_is_named(self, shop: Shop) -> None:
         shop.age(TOTALS)
         shop.define(
-            TOTALS.replace(" FROM", ", sum(amount) / nullif(count(*), 0) AS mean FROM"), KEEP
+            TOTALS.replace(" FROM", ", sum(amount) / nullif(count(amount), 0) AS mean FROM"), KEEP
         )
         assert "new aggregate or value: mean" in shop.warnings
 
@@ -165,7 +176,7 @@ class TestFromNowOn:
         shop.sell(1, 1)
         assert shop.read() == [(1, 1001, True), (2, 50, None)]
 
-        shop.define(select.format(f"count(*), {days}, {is_past}", 9), KEEP)
+        shop.define(select.format(f"count(amount), {days}, {is_past}", 9), KEEP)
         assert "new aggregate or value: count" in shop.warnings
         shop.sell(2, 7)
         shop.sell(2, 10)
@@ -189,14 +200,14 @@ class TestFromNowOn:
         query = "SELECT shop, sum(amount){} FROM sales GROUP BY 1 HAVING max(t) {} current_date"
         shop.age(query.format("", ">"))
         assert shop.read() == []
-        shop.define(query.format(", count(*)", "<"), KEEP)
+        shop.define(query.format(", count(amount)", "<"), KEEP)
         shop.sell(1, 1)
         assert shop.read() == [(1, 1001, 1), (2, 50, 0)]
 
     def test_a_clock_goes_on_ticking(self, shop: Shop) -> None:
         query = "SELECT sum(amount), {} date_trunc('second', now()) AS at FROM sales"
         shop.age(query.format(""))
-        shop.define(query.format("count(*),"), KEEP)
+        shop.define(query.format("count(amount),"), KEEP)
         shop.sell(1, 1)
         [(*_, first)] = shop.read()
         until(lambda: shop.read(columns="at") > [(first,)])
@@ -271,7 +282,7 @@ class TestFromNowOn:
         text = f"CREATE MATERIALIZED VIEW {shop.schema}.revenue AS {query};"
         file = Deployment(shop.dev.addresses["sql"], tmp_path / "kept.sql", text)
 
-        file.edit(" FROM", ", count(*) FROM")
+        file.edit(" FROM", ", count(amount) FROM")
         with pytest.raises(CommandError, match="--history keep"):
             file.run("apply")
         assert file.apply("--history=keep") == [f"change materialized view {shop.schema}.revenue"]

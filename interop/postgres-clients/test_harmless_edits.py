@@ -190,6 +190,10 @@ class TestHints:
             JOIN rates FOR SYSTEM_TIME AS OF PROCTIME() ON id = shop""".format
         shop.sell(1, 100)
         shop.define(query(""))
+        shop.sql("INSERT INTO rates VALUES (2, 3)")
+
+        shop.define(query(", count(*)"))
+        assert shop.read() == [(200, 1)]
         shop.sql("UPDATE rates SET rate = 5")
 
         shop.define(query(", max(t) AS latest"), "WITH (history = 'keep')")
@@ -246,7 +250,7 @@ class TestHints:
         file = Deployment(shop.dev.addresses["sql"], tmp_path / "flags.sql", text)
 
         for old, new, choice, rows in [
-            (" FROM", ", count(*) FROM", "keep", [(1, 1000, 0), (2, 50, 0)]),
+            (" FROM", ", count(amount) FROM", "keep", [(1, 1000, 0), (2, 50, 0)]),
             ("SELECT shop", "SELECT shop % 2 AS shop", "discard", []),
         ]:
             file.edit(old, new)

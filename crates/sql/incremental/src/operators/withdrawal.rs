@@ -1,11 +1,12 @@
 //! Takes back what an aggregation has emitted, so that its next epoch emits each group again.
 use super::group::{Group, Outcome};
 use crate::{
+    ViewPlan,
     change::{BUFFER_BYTES, Change},
     host::{Result, State},
     table::{Scan, Table, after, after_prefix},
 };
-use query::algebra::Aggregation;
+use query::algebra::{Aggregation, Moments, Totals};
 
 /// The retractions for some groups.
 #[derive(Default)]
@@ -20,6 +21,7 @@ pub(crate) struct Withdrawal {
 pub(crate) fn withdraw(
     number: usize,
     aggregation: &Aggregation,
+    successor: &ViewPlan,
     from: &[u8],
     state: &mut dyn State,
 ) -> Result<Withdrawal> {
@@ -31,10 +33,21 @@ pub(crate) fn withdraw(
     let mut page = Withdrawal::default();
     let mut bytes = 0;
 
+    let row_count = successor.row_count_slot();
+    let slot_count = row_count.map_or(aggregation.aggregates.len(), |it| it.slot + 1);
+
     while page.next.is_none()
         && let Some((key, stored)) = scan.next(state)?
     {
-        let mut group = Group::decode(&stored, aggregation.aggregates.len())?;
+        let mut group = Group::decode(&stored, slot_count)?;
+        if let Some(count) = row_count {
+            let rows = group.row_count() - count.placeholders;
+            group.totals[count.slot] = Totals::default();
+            if rows > 0 {
+                group.totals[count.slot].add(Moments::Count, &[], rows);
+            }
+        }
+
         match std::mem::take(&mut group.outcome) {
             Outcome::Nothing => {}
             Outcome::Row(row) => page.rows.push(Change::new(row, -1)),

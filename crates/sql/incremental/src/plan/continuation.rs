@@ -97,6 +97,16 @@ pub(super) struct Continuation {
     /// The sources whose stored rows get other types.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     converted_sources: Vec<usize>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    row_count: Option<RowCountSlot>,
+}
+
+/// A new `count(*)` of the withdrawn aggregation, which begins with the rows that each group has.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RowCountSlot {
+    pub slot: usize,
+    /// How many of those rows only keep the group in existence.
+    pub placeholders: i64,
 }
 
 impl ViewPlan {
@@ -147,9 +157,11 @@ impl ViewPlan {
                 .insert(now, earlier.state_number(before));
         }
 
+        let mut row_count = None;
         if let Some((before, now)) = withdrawn {
             let slots = comparison.slots((before, now), &symbols, terms)?;
             counts_alike &= !slots.has_other_arguments;
+            row_count = slots.row_count;
             comparison.put_slots(&mut content, slots, &symbols, terms);
         } else {
             comparison.keep_last_route(&mut content.layout.steps)?;
@@ -186,6 +198,7 @@ impl ViewPlan {
             new_columns,
             is_exact,
             converted_sources: Vec::new(),
+            row_count,
         };
         plan.with_continuation(self, continuation, terms)
     }
@@ -243,6 +256,15 @@ impl ViewPlan {
     /// before it.
     pub fn is_exact_continuation(&self) -> bool {
         self.0.continuation.as_ref().is_some_and(|it| it.is_exact)
+    }
+
+    /// Whether it has used [`EditTerms::counts_stored_rows`]. Release 0.5.0 would ignore that.
+    pub fn counts_stored_rows(&self) -> bool {
+        self.row_count_slot().is_some()
+    }
+
+    pub(crate) fn row_count_slot(&self) -> Option<RowCountSlot> {
+        self.0.continuation.as_ref()?.row_count
     }
 
     /// For a result of [`Self::continuing`], returns the columns that know nothing of earlier rows.

@@ -25,6 +25,7 @@ const FITS: [fn(&ViewPlan, &ViewPlan) -> bool; 4] = [
 const LATER_EDIT: EditTerms = EditTerms {
     time_ms: i64::MAX.cast_unsigned(),
     keep_until_ms: i64::MAX.cast_unsigned(),
+    counts_stored_rows: false,
 };
 
 /// The plans of a statement that replaces a view.

@@ -22,6 +22,8 @@ pub struct EditTerms {
     pub time_ms: u64,
     /// Until when the totals that it discards can return.
     pub keep_until_ms: u64,
+    /// Whether a new `count(*)` may begin with the number of rows that each group has had.
+    pub counts_stored_rows: bool,
 }
 
 /// What edits have done to the state of a plan.

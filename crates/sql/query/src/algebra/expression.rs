@@ -5,7 +5,7 @@
 //! again when a later release adds an overload.
 use super::{decode_row, encode_row, scalar};
 use crate::{
-    Type,
+    Type, Value,
     functions::Function,
     plan::{Expr, Op, RowQuery, Slots},
     syntax::tree::Quantifier,
@@ -35,6 +35,11 @@ impl Expression {
     /// Returns the position of the column, if it is nothing but a column.
     pub fn as_column(&self) -> Option<usize> {
         self.0.slot()
+    }
+
+    /// Whether it is the constant `true`.
+    pub fn is_true(&self) -> bool {
+        matches!(self.0.op, Op::Constant(Value::Bool(true)))
     }
 
     /// Returns the name of the function or the operator that it calls last.

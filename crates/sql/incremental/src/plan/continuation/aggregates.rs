@@ -4,16 +4,18 @@
 //! new one gets a further slot, and the expressions after the aggregation read the slots.
 //!
 //! Each of those expressions gets the oldest totals that are all of one age. So an aggregate can
-//! have several slots. When `sum(a), max(b)` becomes `sum(a), sum(a) / count(*)`:
+//! have several slots. When `sum(a), max(b)` becomes `sum(a), sum(a) / count(b)`:
 //!
 //! ```text
 //! slot         0           1            2           3
 //! before       sum(a)      max(b)
-//! after        sum(a)      discarded    sum(a)      count(*)      the last two begin empty
+//! after        sum(a)      discarded    sum(a)      count(b)      the last two begin empty
 //! read by      column 1                 column 2    column 2
 //! ```
+//!
+//! Only a new `count(*)` need not begin empty, because each group stores its number of rows.
 use super::{
-    Comparison, Misfit,
+    Comparison, Misfit, RowCountSlot,
     outline::{Outline, Symbols},
 };
 use crate::plan::{
@@ -21,7 +23,7 @@ use crate::plan::{
     past::{Age, EditTerms},
     succession::all_pairs,
 };
-use query::algebra::{Aggregate, Expression, Operation};
+use query::algebra::{Aggregate, Expression, Method, Moments, Operation};
 use std::collections::BTreeMap;
 
 /// The slots of the withdrawn aggregation after an edit.
@@ -31,6 +33,7 @@ pub(super) struct Slots {
     pub all: Vec<Slot>,
     /// Whether some total goes on with other values than it has counted so far.
     pub has_other_arguments: bool,
+    pub row_count: Option<RowCountSlot>,
     /// It reads the slots.
     pub projection: Projection,
 }
@@ -96,6 +99,11 @@ impl Comparison<'_> {
         }
         self.add_namesakes((before, now), symbols, &mut offers)?;
 
+        let placeholders = self.placeholders(now).filter(|_| terms.counts_stored_rows);
+        let row_count = placeholders
+            .and(self.row_count(now))
+            .filter(|it| !is_offered(&offers, *it));
+
         let old_slot = |slot| Slot {
             aggregate: None,
             age: self.old.plan.0.past.of_slot(slot),
@@ -103,6 +111,7 @@ impl Comparison<'_> {
         let mut assignment = Assignment {
             key_count,
             offers,
+            row_count,
             new_age: Age::since(terms.time_ms),
             slots: (0..old_count).map(old_slot).collect(),
             has_other_arguments: false,
@@ -119,11 +128,40 @@ impl Comparison<'_> {
         if assignment.slots.len() > old_count && !self.new.step(now).is_append_only {
             return Err(Misfit::ChangingRows);
         }
+
+        let whole_count = row_count.and_then(|it| assignment.offer(it, Age::default()));
+        let row_count = whole_count.zip(placeholders).map(|(offer, placeholders)| RowCountSlot {
+            slot: offer.slot,
+            placeholders,
+        });
         Ok(Slots {
             steps: (before, now),
+            row_count,
             all: assignment.slots,
             has_other_arguments: assignment.has_other_arguments,
             projection,
+        })
+    }
+
+    /// Returns how many rows of each group no aggregate reads, if that is equal for all groups.
+    fn placeholders(&self, step: usize) -> Option<i64> {
+        let key_count = self.new.aggregation(step)?.key_count;
+        match (self.new.step(step).inputs.len(), key_count) {
+            (1, _) => Some(0),
+            // Without `GROUP BY`, the second input gives the group a row from the start.
+            (2, 0) => Some(1),
+            _ => None,
+        }
+    }
+
+    /// Returns the aggregate of a new step that is a `count(*)` without a filter.
+    fn row_count(&self, step: usize) -> Option<usize> {
+        let values = &self.new.flows[self.new.step(step).inputs[0]].columns;
+        self.new.aggregates(step).iter().position(|it| {
+            matches!(it.method, Method::Totals(_, Moments::Count))
+                && it.arguments.is_empty()
+                && !it.is_distinct
+                && values[it.filter].is_true()
         })
     }
 
@@ -328,6 +366,8 @@ fn is_offered(offers: &[Offer], aggregate: usize) -> bool {
 struct Assignment {
     key_count: usize,
     offers: Vec<Offer>,
+    /// The aggregate that can get a further slot with all of its past.
+    row_count: Option<usize>,
     new_age: Age,
     slots: Vec<Slot>,
     has_other_arguments: bool,
@@ -340,8 +380,9 @@ impl Assignment {
         let read = expression.columns().into_iter();
         let aggregates = Vec::from_iter(read.filter_map(|it| it.checked_sub(key_count)));
 
-        let is_common = |age: &Age| aggregates.iter().all(|it| self.offer(*it, *age).is_some());
-        let ages = self.offers.iter().map(|it| it.age).filter(is_common);
+        let is_common = |age: &Age| aggregates.iter().all(|it| self.can_have(*it, *age));
+        let offered = self.offers.iter().map(|it| it.age);
+        let ages = offered.chain([Age::default()]).filter(is_common);
         let age = ages.min().unwrap_or(self.new_age);
 
         let slots = BTreeMap::from_iter(aggregates.iter().map(|it| (*it, self.take(*it, age))));
@@ -349,6 +390,11 @@ impl Assignment {
             Some(aggregate) => key_count + slots[&aggregate],
             None => column,
         })
+    }
+
+    fn can_have(&self, aggregate: usize, age: Age) -> bool {
+        let is_row_count = self.row_count == Some(aggregate) && age == Age::default();
+        is_row_count || self.offer(aggregate, age).is_some()
     }
 
     fn offer(&self, aggregate: usize, age: Age) -> Option<Offer> {

@@ -53,6 +53,10 @@ impl<'a> Decider<'a, '_> {
             return Ok(None);
         };
 
+        // The terms depend on the answer, so the decision is made again with it.
+        if revised.plan.counts_stored_rows() {
+            self.is_upgrade_confirmed()?;
+        }
         if new.was_awaited {
             self.await_present_rows(&mut revised);
         }
@@ -97,7 +101,10 @@ impl<'a> Decider<'a, '_> {
 
     pub(super) fn terms(&self) -> EditTerms {
         let now_ms = self.facts.now_ms;
+        let may_roll_back = self.facts.answers.is_upgrade_confirmed == Some(false);
         EditTerms {
+            // DELETE also removes the row that stands in for an empty input.
+            counts_stored_rows: !may_roll_back && !self.previous.history.has_deleted_groups,
             keep_until_ms: (now_ms + self.facts.discarded_totals_ms).unsigned_abs(),
             ..terms_after(self.previous, now_ms)
         }
@@ -127,6 +134,7 @@ fn terms_after(previous: &Definition, now_ms: i64) -> EditTerms {
     EditTerms {
         time_ms,
         keep_until_ms: time_ms,
+        counts_stored_rows: false,
     }
 }
 
