@@ -183,27 +183,35 @@ class TestHints:
         shop.sell(1, 5)
         assert shop.read() == [("Bern",)]
 
-    def test_a_lookup_keeps_its_past_and_takes_another_column(self, shop: Shop) -> None:
+    @pytest.mark.parametrize("partitions", [1, 2])
+    def test_a_lookup_keeps_its_past_and_takes_another_column(
+        self, dev: Dev, partitions: int
+    ) -> None:
+        def define(columns: str, options: str = "") -> None:
+            query = f"""SELECT shop, sum(amount * rate) AS fees{columns} FROM sales
+                JOIN rates FOR SYSTEM_TIME AS OF PROCTIME() ON id = shop GROUP BY shop"""
+            shop.define(query, f"WITH (partitions = {partitions}{options})")
+
+        # The further column comes before the key of the lookup.
+        shop = Shop(dev, "t timestamp, shop int, amount int")
         shop.sql("CREATE TABLE rates (id int PRIMARY KEY, rate int)")
         shop.sql("INSERT INTO rates VALUES (1, 2)")
-        query = """SELECT sum(amount * rate) AS fees{} FROM sales
-            JOIN rates FOR SYSTEM_TIME AS OF PROCTIME() ON id = shop""".format
         shop.sell(1, 100)
-        shop.define(query(""))
+        define("")
         shop.sql("INSERT INTO rates VALUES (2, 3)")
 
-        shop.define(query(", count(*)"))
-        assert shop.read() == [(200, 1)]
+        define(", count(*)")
+        assert shop.read() == [(1, 200, 1)]
         shop.sql("UPDATE rates SET rate = 5")
 
-        shop.define(query(", max(t) AS latest"), "WITH (history = 'keep')")
-        assert shop.read() == [(200, None)]
+        define(", max(t) AS latest", ", history = 'keep'")
+        assert shop.read() == [(1, 200, None)]
         shop.sell(1, 1, day=3)
         assert shop.read(columns="fees, extract(day FROM latest)") == [(205, 3)]
 
-        shop.define(query(""), "WITH (history = 'keep')")
+        define("", ", history = 'keep'")
         shop.sell(1, 1)
-        assert shop.read() == [(210,)]
+        assert shop.read() == [(1, 210)]
 
     @pytest.mark.parametrize(("choice", "total"), [("keep", 1001), ("discard", 1)])
     @pytest.mark.parametrize("edited", ["view", "plain view", "source", "function"])

@@ -377,28 +377,39 @@ impl Comparison<'_> {
             })
         };
 
+        let is_same_lookup = match (&old.kind, &new.kind) {
+            (Compute(Operation::Join(old)), Compute(Operation::Join(new))) => {
+                self.looks_up_alike((before, old), (now, new))
+            }
+            _ => false,
+        };
         let stores_alike = match (&old.kind, &new.kind) {
             (Compute(Aggregate(old)), Compute(Aggregate(new))) => {
                 old.key_count == new.key_count
                     && has_columns(Some(old.key_count))
                     && (is_withdrawn || self.has_same_aggregates(before, now))
             }
-            (Compute(Operation::Join(old)), Compute(Operation::Join(new)))
-                if self.looks_up_alike((before, old), (now, new)) =>
-            {
-                true
-            }
+            _ if is_same_lookup => true,
             (Compute(old), Compute(new)) => old.computes_like(new) && has_columns(None),
             (old, new) => old == new && has_columns(None),
         };
         // Rows from before a new watermark have no timers, which a retraction would miss.
         let expires_alike =
             old.expiries == new.expiries || (old.expiries.is_empty() && old.is_append_only);
+        // The keys of a lookup are the same, although they can be at other positions of its events.
+        let has_same_route =
+            |port: usize, old: &Flow<'_>, new: &Flow<'_>| match (&old.route, &new.route) {
+                (Some(Route::Hash(old)), Some(Route::Hash(new))) if is_same_lookup && port == 0 => {
+                    old.len() == new.len()
+                }
+                (old, new) => old == new,
+            };
+        let mut ports = old_inputs.iter().zip(&new_inputs).enumerate();
         let has_same_place = old.stage == new.stage
             && old.is_append_only == new.is_append_only
-            && all_pairs(&old_inputs, &new_inputs, |old, new| {
-                old.base == new.base && old.route == new.route
-            });
+            && old_inputs.len() == new_inputs.len()
+            && ports
+                .all(|(port, (old, new))| old.base == new.base && has_same_route(port, old, new));
 
         if !(stores_alike && expires_alike && has_same_place) {
             return Err(Misfit::Operators);
@@ -409,12 +420,13 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Whether two lookups store the same table, and find the same rows in it. They store no event
-    /// between epochs, so their streams may have other columns. Each comes with the number of its step.
+    /// Whether two lookups store the same table, and find the same rows in it. Each comes with the
+    /// number of its step.
+    ///
+    /// Their streams may have other columns. A lookup holds events only after a partial epoch, and a
+    /// view is never revised there.
     fn looks_up_alike(&self, (before, old): (usize, &Join), (now, new): (usize, &Join)) -> bool {
-        // Several workers can hold events for another epoch, until all know where their tables end.
-        let has_one_worker = self.new.plan.partitions() == 1;
-        if !(has_one_worker && is_pairing_lookup(old) && is_pairing_lookup(new)) {
+        if !(is_pairing_lookup(old) && is_pairing_lookup(new)) {
             return false;
         }
 

@@ -46,7 +46,13 @@ impl Subtask {
         let StepKind::Compute(Operation::Aggregate(aggregation)) = &steps[number].kind else {
             unreachable!("only an aggregation is withdrawn");
         };
-        let page = withdraw(plan.state_number(number), aggregation, successor, cursor, state)?;
+        let page = withdraw(
+            plan.state_number(number),
+            aggregation,
+            successor,
+            cursor,
+            state,
+        )?;
 
         // The steps after it are the last nodes before the one that takes the errors.
         let failures = self.nodes.len() - 1;

@@ -130,10 +130,12 @@ impl Comparison<'_> {
         }
 
         let whole_count = row_count.and_then(|it| assignment.offer(it, Age::default()));
-        let row_count = whole_count.zip(placeholders).map(|(offer, placeholders)| RowCountSlot {
-            slot: offer.slot,
-            placeholders,
-        });
+        let row_count = whole_count
+            .zip(placeholders)
+            .map(|(offer, placeholders)| RowCountSlot {
+                slot: offer.slot,
+                placeholders,
+            });
         Ok(Slots {
             steps: (before, now),
             row_count,
