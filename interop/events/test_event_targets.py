@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import shutil
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -389,8 +390,20 @@ def test_a_dropped_sink_delivers_first_and_its_successor_repeats_nothing(
     assert sorted(it["id"] for it in lake.read(clicks)) == [1, 2, 2]
 
     send(dev, clicks, [3])
-    dev.query(f"CREATE SINK {name} FROM {clicks} INTO {lake.into}")
+    dev.query(f"CREATE OR REPLACE SINK {name} FROM {clicks} INTO {lake.into}")
     assert_ids(dev, name, lambda: lake.read(clicks), [1, 2, 2, 3])
+
+
+def test_an_emptied_target_lacks_no_event_unasked(dev: Dev, clicks: str, tmp_path: Path) -> None:
+    create = f"CREATE SINK refilled FROM {clicks} INTO FILES (url = '{tmp_path}', interval_ms = 0)"
+    execute(dev, create, "FLUSH refilled", "DROP SINK refilled")
+    shutil.rmtree(tmp_path / clicks)
+
+    advice = "DROP SINK public.refilled DELETE TOPIC"
+    with pytest.raises(psycopg.Error, match=advice):
+        dev.query(create)
+    execute(dev, advice, create)
+    assert_ids(dev, "refilled", lambda: read_json(tmp_path / clicks), [1, 2, 2])
 
 
 def test_only_delete_topic_drops_events_that_wait(dev: Dev, clicks: str) -> None:

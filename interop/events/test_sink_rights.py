@@ -78,5 +78,12 @@ def test_a_sink_needs_the_rights_of_its_owner():
     assert query("eve", 'SELECT id, rowkey FROM topics."pay-copy"') == [(1, None)]
     assert query("eve", "SHOW REJECTED ROWS FROM pay.copy")[0][3:] == ("[hidden]", "")
 
+    # Only its owner's team goes on at the position of a dropped sink.
+    ids = "CREATE SINK {} FROM (SELECT id FROM shop.clicks) INTO KAFKA (topic = 'pay-inbox')"
+    for user, sink, count in [("ada", "shop.a", 1), ("eve", "pay.b", 2), ("bob", "shop.c", 2)]:
+        for statement in [ids, "FLUSH {}", "DROP SINK {}"]:
+            query(user, statement.format(sink))
+        assert query("eve", 'SELECT count(*) FROM topics."pay-inbox"') == [(count,)]
+
     query("ada", 'REVOKE SELECT ON shop.clicks FROM "Group:pay"')
     until(lambda: query("eve", "SHOW SINK pay.copy")[0][1] == "failed")

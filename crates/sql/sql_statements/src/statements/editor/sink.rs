@@ -66,7 +66,7 @@ impl Editor<'_> {
                 }
             }
             None => {
-                let new = self.successor(new)?;
+                let new = self.successor(create, new)?;
                 self.for_team(new)
             }
         };
@@ -78,11 +78,12 @@ impl Editor<'_> {
     }
 
     /// Gives a new view the id of the dropped one that it continues, so that COMMIT replaces that.
-    fn successor(&mut self, mut view: Relation) -> Result<Relation> {
+    fn successor(&mut self, create: &CreateSink, mut view: Relation) -> Result<Relation> {
         let topic = view.query.option("topic");
         let has_same_topic = |it: &DroppedSink| topic.is_some() && it.view.read_topic() == topic;
 
         if let Some(dropped) = self.predecessor(&view, has_same_topic)? {
+            self.check_target_is_kept(create, &dropped)?;
             view.id = dropped.view.id;
             let way_to_repeat = match dropped.connector {
                 Some(_) => "drop it with DELETE TOPIC, which leaves the target alone",

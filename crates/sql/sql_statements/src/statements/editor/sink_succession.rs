@@ -145,6 +145,38 @@ impl Editor<'_> {
         Ok(can_return.then_some(dropped))
     }
 
+    /// Refuses to go on unasked if somebody may have emptied the target since the drop. Only a topic
+    /// shows that to the server, and a service keeps nothing that could be emptied.
+    pub(super) fn check_target_is_kept(
+        &self,
+        create: &CreateSink,
+        dropped: &DroppedSink,
+    ) -> Result<()> {
+        let client = self.scope.client;
+        let engine = client.engine();
+        let has_been_away = engine
+            .objects()
+            .dropped_sinks
+            .contains_key(&dropped.view.id);
+        let hides_its_events = dropped.connector.is_some() && create.system != "http";
+        let asks_to_go_on =
+            matches!(create.existing, Existing::Replace) || client.access.applies_file;
+        if !has_been_away || !hides_its_events || asks_to_go_on {
+            return Ok(());
+        }
+
+        let name = dropped.view.full_name();
+        let message = format!(
+            "the dropped sink {name} has written events to this target, and the server cannot \
+             tell whether they are still there"
+        );
+        let hint = format!(
+            "To go on after them, write CREATE OR REPLACE SINK. To write them all again, first run \
+             DROP SINK {name} DELETE TOPIC, which leaves the target alone."
+        );
+        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message).with_hint(hint))
+    }
+
     /// Returns those that earlier transactions or this one have dropped, and that the caller manages.
     fn sinks_that_can_return(&self) -> Vec<DroppedSink> {
         let client = self.scope.client;
