@@ -63,12 +63,14 @@ def deliver_letters(dev: Dev, target: Target, name: str) -> None:
 def test_types_arrive_with_all_digits(dev: Dev, target: Target, name: str) -> None:
     columns = ", ".join(f"c{index} {kind}" for index, kind in enumerate(TYPES))
     values = ", ".join(f"'{value}'" for value in TYPES.values())
+    # SQLite's numbers have too few digits.
+    into = target.into_with("decimals = 'exact'") if isinstance(target, Sqlite) else target.into
     execute(
         dev,
         f"CREATE TABLE {name} (id int PRIMARY KEY, {columns})",
         f"INSERT INTO {name} VALUES (1, {values})",
         f"INSERT INTO {name} (id) VALUES (2)",
-        f"CREATE SINK {name} FROM {name} INTO {target.into}",
+        f"CREATE SINK {name} FROM {name} INTO {into}",
     )
     assert results(dev, name) == {name: "equal"}
 
@@ -174,7 +176,7 @@ def test_a_number_is_never_rounded(dev: Dev, target: Target, name: str) -> None:
         f"INSERT INTO {name} VALUES (1, {number})",
         f"CREATE SINK {name} FROM {name} INTO {target.into}",
     )
-    if isinstance(target, MariaDb | Iceberg):
+    if not isinstance(target, Postgres):
         await_status(dev, name, "stopped")
         await_status(dev, name, "amount")
         dev.query(f"UPDATE {name} SET amount = NULL")

@@ -163,10 +163,12 @@ def test_changes_have_the_values_that_a_copy_has(dev, target, name):
         r"'007', repeat('ü', 400000), NULL, 0.1, 123456789012345678901, NULL, NULL, NULL, NULL",
         r"'7', NULL, NULL, -1.7976931348623157e308, NULL, NULL, NULL, NULL, NULL",
     ]
+    # SQLite's numbers have too few digits.
+    into = target.into_with("decimals = 'exact'") if isinstance(target, Sqlite) else target.into
     execute(
         dev,
         f"CREATE TABLE {name} (id text PRIMARY KEY, {columns})",
-        f"CREATE SINK {name} FROM {name} INTO {target.into}",
+        f"CREATE SINK {name} FROM {name} INTO {into}",
         f"CHECK SINK {name}",
         *(f"INSERT INTO {name} VALUES ({row})" for row in rows),
     )

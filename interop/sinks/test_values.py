@@ -83,19 +83,21 @@ def test_parquet_has_the_same_remedy(dev, name):
     await_status(dev, name, "following")
 
 
-def test_sqlite_gets_numbers_on_request(dev, name):
+def test_sqlite_gets_numbers_that_are_equal(dev, name):
     target = Sqlite()
-    assert "decimals = 'number'" in deliver(dev, name, target.into, "numeric", "99.99", "2000.50")
-    assert results(dev, name) == {name: "equal"}
-    assert target.query(f"SELECT max(v) v FROM {name}") == [{"v": "99.99"}]
-
-    assert "as text" not in create_again(dev, name, target.into, "decimals = 'number'")
+    deliver(dev, name, target.into, "numeric", "99.99", "2000.50")
     assert results(dev, name) == {name: "equal"}
     assert target.query(f"SELECT max(v) v FROM {name}") == [{"v": 2000.5}]
     assert dev.query(f"SHOW SINK {name}")[0][-1] == ""
 
-    dev.query(f"INSERT INTO {name} VALUES (9, 12345678901234567.89)")
-    await_status(dev, name, "rounded values of v, such as 12345678901234567.89")
+    long = "12345678901234567.89"
+    dev.query(f"INSERT INTO {name} VALUES (9, {long})")
+    follow_advice(dev, name, target.into)
+    assert results(dev, name) == {name: "equal"}
+    assert target.query(f"SELECT v FROM {name} WHERE id = 9") == [{"v": long}]
+
+    create_again(dev, name, target.into, "decimals = 'number'")
+    await_status(dev, name, f"rounded values of v, such as {long}")
     with pytest.raises(psycopg.Error, match="exact, round, number"):
         create_again(dev, name, target.into, "decimals = 'float'")
 

@@ -42,7 +42,8 @@ pub const NEW_COLUMNS: &str = "mainstem.table.new.columns";
 pub const SCHEMAS: &str = "mainstem.table.schemas";
 /// It is set if no statement has chosen [`SCHEMAS`]. Then only PostgreSQL keeps them.
 pub const SCHEMAS_BY_DEFAULT: &str = "mainstem.table.schemas.by.default";
-/// What becomes of a `numeric`: `exact`, `round` or `number`.
+/// What becomes of a `numeric`: `exact`, `round` or `number`. With `auto`, a target without decimals
+/// gets numbers, and one that would be rounded stops its table.
 pub const DECIMALS: &str = "mainstem.table.decimals";
 /// What becomes of MySQL's zero date: `keep` or `null`.
 pub const ZERO_DATES: &str = "mainstem.table.zero.dates";
@@ -107,6 +108,7 @@ pub fn option_for(kind: Type, value: &Value) -> Option<&'static str> {
         (Type::Date | Type::Timestamp | Type::TimestampTz, _) if is_zero_date(value) => {
             Some("zero_dates = 'null'")
         }
+        (Type::Int8 | Type::Float8, Value::Text(_)) => Some("decimals = 'exact'"),
         (_, Value::Numeric(number)) if number.scale() > i32::from(ROUNDED_PLACES) => {
             Some("decimals = 'round'")
         }
@@ -137,6 +139,8 @@ pub enum DecimalSupport {
     },
     /// So many digits in all.
     Digits(i32),
+    /// It has only integers and floats. Any other number must be text there.
+    NoDecimals,
 }
 
 impl DecimalSupport {

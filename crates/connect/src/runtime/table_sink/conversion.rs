@@ -17,8 +17,13 @@ use table::feed::value_of_text;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Conversion {
-    /// A decimal becomes a `float8`.
+    /// A decimal becomes the nearest `float8`, and the sink warns if that is another number.
     Number,
+    /// The same for a quotient, whose last digits mean nothing.
+    QuotientToNumber,
+    /// A decimal becomes an `int8` or a `float8`. One that this type cannot hold becomes text, which
+    /// the target refuses.
+    ExactNumber(Type),
     /// A decimal gets at most so many places.
     RoundToPlaces(i32),
     /// A decimal gets at most so many digits, as far as it has places to lose.
@@ -36,6 +41,8 @@ enum Decimals {
     Exact,
     /// They are exact too, apart from the quotients that need more than this.
     Fitted(DecimalSupport),
+    /// They become the integers and floats of a target that has no decimals.
+    Numbers,
     Converted(Conversion),
 }
 
@@ -50,6 +57,7 @@ impl ValueOptions {
         Self {
             decimals: match setting(DECIMALS) {
                 "exact" => Decimals::Exact,
+                "auto" if support == DecimalSupport::NoDecimals => Decimals::Numbers,
                 "number" => Decimals::Converted(Conversion::Number),
                 "round" => Decimals::Converted(Conversion::RoundToPlaces(places)),
                 // A file has the scale that the worker's own schema names.
@@ -76,9 +84,9 @@ impl ValueOptions {
             };
             let Some(conversion) = wanted else { continue };
 
-            if conversion == Conversion::Number {
-                // Its missing value stays, because the same text is a `float8` too.
-                column.column_type = ColumnType::Sql(Type::Float8);
+            if let Some(kind) = conversion.new_type() {
+                // Its missing value stays, because that type reads the same text.
+                column.column_type = ColumnType::Sql(kind);
                 column.modifier = -1;
             } else if let Some(text) = column.missing_value.take() {
                 column.missing_value = conversion.convert_text(text, column.kind());
@@ -106,9 +114,35 @@ impl Decimals {
             Self::Fitted(DecimalSupport::Digits(digits)) if is_quotient => {
                 Some(Conversion::RoundToDigits(*digits))
             }
+            Self::Numbers if column.kind().is_array() => None,
+            Self::Numbers if is_quotient => Some(Conversion::QuotientToNumber),
+            Self::Numbers => exact_number_type(column).map(Conversion::ExactNumber),
             Self::Exact | Self::Fitted(_) | Self::Converted(_) => None,
         }
     }
+}
+
+/// Returns `None` if the column must stay text. No row brings the value that it has in older rows,
+/// so no target could refuse that.
+fn exact_number_type(column: &TargetColumn) -> Option<Type> {
+    let kind = match column.digits() {
+        Some((_, 0)) => Type::Int8,
+        _ => Type::Float8,
+    };
+    let fits = |text: &str| numeric::parse(text).is_ok_and(|it| exact_number(&it, kind).is_some());
+    column
+        .missing_value
+        .as_deref()
+        .is_none_or(fits)
+        .then_some(kind)
+}
+
+fn exact_number(number: &Decimal, kind: Type) -> Option<Value> {
+    if kind == Type::Int8 {
+        let whole = number.with_scale(0)?.unscaled_i128()?;
+        return i64::try_from(whole).ok().map(Value::Int);
+    }
+    fits_double(number).then(|| Value::Float(number.to_f64()))
 }
 
 impl Conversions {
@@ -137,9 +171,20 @@ impl Conversions {
 }
 
 impl Conversion {
+    fn new_type(self) -> Option<Type> {
+        match self {
+            Self::Number | Self::QuotientToNumber => Some(Type::Float8),
+            Self::ExactNumber(kind) => Some(kind),
+            Self::RoundToPlaces(_) | Self::RoundToDigits(_) | Self::ZeroDateToNull => None,
+        }
+    }
+
     fn convert(self, cell: &mut Value) {
         *cell = match (self, &*cell) {
-            (Self::Number, Value::Numeric(_) | Value::Text(_)) => {
+            (Self::ExactNumber(kind), Value::Numeric(number)) => {
+                exact_number(number, kind).unwrap_or_else(|| number.to_plain_string().into())
+            }
+            (Self::Number | Self::QuotientToNumber, Value::Numeric(_) | Value::Text(_)) => {
                 value_of_text(cell.to_text(Type::Numeric, &Zone::utc()), Type::Float8)
             }
             (Self::RoundToPlaces(places), Value::Numeric(number)) if number.scale() > places => {
@@ -221,6 +266,21 @@ mod tests {
 
     fn decimal(text: &str) -> Value {
         value_of_text(text.to_owned(), Type::Numeric)
+    }
+
+    #[test]
+    fn a_target_without_decimals_gets_only_equal_numbers() {
+        let by_default = [(DECIMALS, "auto")];
+        let in_sqlite = |is_quotient, text| {
+            arrives_as(&by_default, DecimalSupport::NoDecimals, is_quotient, text)
+        };
+        assert_eq!(in_sqlite(false, "2514.75"), Value::Float(2514.75));
+        assert_eq!(in_sqlite(false, THIRD), Value::text(THIRD));
+        assert_eq!(in_sqlite(true, THIRD), Value::Float(THIRD.parse().unwrap()));
+
+        let stored_sink = arrives_as(&[], DecimalSupport::NoDecimals, false, "1.5");
+        let in_postgres = arrives_as(&by_default, DecimalSupport::Unlimited, false, "1.5");
+        assert_eq!([stored_sink, in_postgres], [decimal("1.5"), decimal("1.5")]);
     }
 
     #[test]

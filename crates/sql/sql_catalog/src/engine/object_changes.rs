@@ -290,6 +290,7 @@ impl Engine {
             };
             old_defaults::let_sink_wait(connector, name_of);
             old_defaults::pin_merged_schemas(connector);
+            old_defaults::pin_text_decimals(connector);
         }
 
         let earlier = (self.catalog.objects.clone(), self.guest.boxed_clone());

@@ -154,6 +154,15 @@ pub(super) fn pin_merged_schemas(sink: &mut ManagedConnector) {
     }
 }
 
+/// Up to release 0.5.0, SQLite has got decimals as text unless the statement said otherwise.
+pub(super) fn pin_text_decimals(sink: &mut ManagedConnector) {
+    let needs_option = sink.sink().is_some_and(|it| it.needs_exact_option());
+    let is_affected = needs_option && !sink.clause.contains("decimals = ");
+    if is_affected && let Some(start) = sink.clause.strip_suffix(')') {
+        sink.clause = format!("{start}, decimals = 'exact')");
+    }
+}
+
 /// Takes from a stored relation the options that no statement has any more.
 fn drop_removed_options(relation: &mut Relation) {
     let drop_from = |query: &mut ViewQuery| {

@@ -90,6 +90,7 @@ pub fn sink(system: &str, is_whole_schema: bool, stored: &Settings) -> Result<Co
         let has_default_schemas = stored.contains_key(SCHEMAS_BY_DEFAULT);
         jdbc.defaults = ReplicaDefaults {
             avoids_triggers,
+            writes_numbers: false,
             schemas: jdbc.schemas.take_if(|_| has_default_schemas),
         };
     }

@@ -36,7 +36,8 @@ pub(crate) const DELIVERY_OPTIONS: &[&Declaration] =
 options! {
     /// The least time between two deliveries. For Iceberg and files, the default is a minute.
     INTERVAL_MS: Milliseconds = Milliseconds, "interval_ms";
-    /// Whether a `numeric` stays exact, keeps at most 20 places, or becomes a `float8`.
+    /// Whether a `numeric` stays exact, keeps at most 20 places, or becomes a `float8`. By default,
+    /// only a quotient is rounded, and SQLite gets numbers.
     DECIMALS: Choice<Decimals> = Choice::of(&[
         ("exact", Decimals::Exact),
         ("round", Decimals::Round),
@@ -280,11 +281,31 @@ impl Sink {
         Duration::from_millis(interval_ms.unwrap_or(0).into())
     }
 
+    /// Whether its statement leaves it open how SQLite gets decimals. A secret URL may be that of SQLite.
+    pub fn can_write_numbers(&self) -> bool {
+        let may_be_sqlite = self
+            .jdbc()
+            .is_some_and(|it| it.is_sqlite() || it.has_secret_url());
+        may_be_sqlite && self.events.is_none() && self.decimals.is_none()
+    }
+
+    /// Whether SQLite gets its decimals as text, although a new sink would write numbers.
+    pub fn needs_exact_option(&self) -> bool {
+        let writes_text = self
+            .jdbc()
+            .is_some_and(|it| it.is_sqlite() && !it.defaults.writes_numbers);
+        writes_text && self.can_write_numbers()
+    }
+
     /// Whether its statement asks for what a stored sink does, whichever defaults that has got.
     pub fn has_options_of(&self, stored: &Self) -> bool {
         let mut wanted = self.clone();
         if let (Target::Jdbc(jdbc), Some(stored)) = (&mut wanted.target, stored.jdbc()) {
             jdbc.adopt_defaults_of(stored);
+        }
+        // The export of a sink that has written text unasked says so.
+        if stored.needs_exact_option() && wanted.decimals == Some(Decimals::Exact) {
+            wanted.decimals = None;
         }
         wanted.settings() == stored.settings()
     }

@@ -99,6 +99,23 @@ fn an_earlier_sink_goes_on_firing_triggers_and_merging_schemas() {
 }
 
 #[test]
+fn an_earlier_sink_goes_on_writing_text_into_sqlite() {
+    let written = |options: &str| tables(&format!("JDBC (url = 'sqlite:a.db'{options})")).unwrap();
+    let earlier = converted("jdbc", &written("").settings());
+    assert!(earlier.needs_exact_option());
+    assert!(written("").has_options_of(&earlier));
+    assert!(written(", decimals = 'exact'").has_options_of(&earlier));
+
+    let mut new = written("");
+    if let Target::Jdbc(jdbc) = &mut new.target {
+        jdbc.defaults.writes_numbers = true;
+    }
+    assert!(!new.needs_exact_option());
+    assert!(written("").has_options_of(&new));
+    assert!(!written(", decimals = 'exact'").has_options_of(&new));
+}
+
+#[test]
 fn only_postgresql_keeps_schemas_unasked() {
     for (options, expected) in [
         ("url = 'postgres://db/copy'", true),

@@ -22,7 +22,8 @@ const MYSQL_ZERO_DATE: &str = "0000-00-00";
 pub(crate) fn decimal_support(dialect: Dialect) -> DecimalSupport {
     match dialect {
         Dialect::Mysql => DecimalSupport::places(MYSQL_DIGITS.1),
-        Dialect::Postgres | Dialect::Sqlite => DecimalSupport::Unlimited,
+        Dialect::Postgres => DecimalSupport::Unlimited,
+        Dialect::Sqlite => DecimalSupport::NoDecimals,
     }
 }
 
@@ -81,7 +82,7 @@ pub(super) fn mysql_type(column: &TargetColumn) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// SQLite's own numbers would keep only 15 digits of a `numeric`.
+/// A `numeric` that the worker has not turned into another number needs all its digits.
 pub(super) fn sqlite_type(column: &TargetColumn) -> &'static str {
     match column.kind() {
         Type::Bool | Type::Int2 | Type::Int4 | Type::Int8 => "INTEGER",

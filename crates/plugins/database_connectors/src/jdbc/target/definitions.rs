@@ -197,6 +197,10 @@ impl Definitions {
             (Cell::Boolean(truth), _) => Some(u8::from(truth).to_string()),
             (Cell::Decimal(number), _) => Some(number.to_plain_string()),
             (Cell::Integer(_), _) => Some(text),
+            // SQLite may read the last bit of a longer literal differently.
+            (Cell::Float(number), Dialect::Sqlite) => {
+                Some(number.to_string()).filter(|it| it.len() <= f64::DIGITS as usize)
+            }
             _ => None,
         }
     }

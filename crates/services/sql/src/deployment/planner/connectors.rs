@@ -83,6 +83,7 @@ impl Planner<'_> {
         let mut create = create.clone();
         if let Some(running) = &running {
             keep_merged_schemas(running, &mut create);
+            keep_text_decimals(running, &mut create);
         }
 
         if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
@@ -297,5 +298,15 @@ fn keep_merged_schemas(old: &ManagedConnector, create: &mut CreateSink) {
     if is_affected && create.options.iter().all(|(name, _)| name != "schemas") {
         let value = OptionValue::Plain("merge".to_owned());
         create.options.push(("schemas".to_owned(), value));
+    }
+}
+
+/// Nor must it change the types of the columns in SQLite.
+fn keep_text_decimals(old: &ManagedConnector, create: &mut CreateSink) {
+    let is_affected =
+        old.sink().is_some_and(Sink::needs_exact_option) && create.system == old.system();
+    if is_affected && create.options.iter().all(|(name, _)| name != "decimals") {
+        let value = OptionValue::Plain("exact".to_owned());
+        create.options.push(("decimals".to_owned(), value));
     }
 }

@@ -70,12 +70,16 @@ pub struct Jdbc {
 }
 
 /// What a sink of tables does where its statement is silent, so that it writes as a replica would.
-/// A sink of an earlier release has neither: its triggers fire, and its schemas are merged.
+/// A sink of an earlier release has none of it: its triggers fire, its schemas are merged, and
+/// SQLite gets its decimals as text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaDefaults {
     /// Whether it skips triggers if it may, and otherwise refuses a table that has one.
     pub avoids_triggers: bool,
+    /// Whether SQLite gets decimals as numbers.
+    #[serde(default)]
+    pub writes_numbers: bool,
     pub schemas: Option<Schemas>,
 }
 
@@ -112,6 +116,7 @@ impl TargetKind for Jdbc {
             new_columns: options.take(&NEW_COLUMNS)?,
             defaults: ReplicaDefaults {
                 avoids_triggers: true,
+                writes_numbers: false,
                 schemas: None,
             },
         };
@@ -132,6 +137,9 @@ impl TargetKind for Jdbc {
         match &sink.events {
             Some(events) => self.configure_events(&events.table, settings),
             None => self.configure_tables(settings),
+        }
+        if self.defaults.writes_numbers && sink.decimals.is_none() {
+            settings.fix(table_sink::DECIMALS, "auto");
         }
     }
 

@@ -4,7 +4,7 @@ use crate::statements::connectors::{reach, require_owner};
 use host::random_seed;
 use postgres_wire::codes;
 use query::{
-    Error, Result, SqlState, Type,
+    Error, Result, SqlState,
     definition::{
         Alteration, CreateDatabaseSource, CreateSink, Existing, Kind, Name, SinkInput, TEMPORARY,
     },
@@ -26,7 +26,7 @@ use sql_catalog::{
 };
 use sql_relations::connectors::clause::{options_clause, plain_secrets, source_clause};
 use sql_runtime::rights::credentials::are_checked_by_connect;
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 use web::Operation;
 
 impl Editor<'_> {
@@ -145,6 +145,7 @@ impl Editor<'_> {
 
         self.warnings.extend(plain_secrets(&create.options));
         let mut sink = self.new_sink(create, config, role);
+        self.choose_decimals(&mut sink, None)?;
         if let SinkInput::Relation(name) = &create.input {
             sink.wait = Some(InputWait {
                 written_name: Some(name.name.clone()),
@@ -182,6 +183,38 @@ impl Editor<'_> {
         let commands = &client.service.commands;
         let check = commands.check_new_format("a sink that keeps schemas by default");
         Ok(client.control.wait(Box::pin(check))?.is_ok())
+    }
+
+    /// Lets SQLite get numbers, unless the sink replaces one that has written text. Release 0.5.0
+    /// would turn them into text after a rollback, so that also waits for the confirmation.
+    pub(super) fn choose_decimals(
+        &self,
+        new: &mut ManagedConnector,
+        old: Option<&ManagedConnector>,
+    ) -> Result<()> {
+        let ConnectorConfig::Sink(sink) = &mut new.config else {
+            return Ok(());
+        };
+        if !sink.can_write_numbers() {
+            return Ok(());
+        }
+
+        let client = self.scope.client;
+        let earlier = old
+            .and_then(ManagedConnector::sink)
+            .filter(|it| it.can_write_numbers());
+        let writes_numbers = if let Some(earlier) = earlier.and_then(Sink::jdbc) {
+            earlier.defaults.writes_numbers
+        } else {
+            let commands = &client.service.commands;
+            let check = commands.check_new_format("a sink that writes numbers by default");
+            client.control.wait(Box::pin(check))?.is_ok()
+        };
+
+        if let Target::Jdbc(jdbc) = &mut sink.target {
+            jdbc.defaults.writes_numbers = writes_numbers;
+        }
+        Ok(())
     }
 
     pub(super) fn new_sink(
@@ -367,7 +400,6 @@ impl Editor<'_> {
         {
             client.control.wait(remote.check_name())??;
         }
-        self.warnings.extend(decimals_warning(&connector, &inputs));
         let tables = Vec::from_iter(inputs.into_keys());
         let connectors = &client.relations.connectors;
         let names = client
@@ -436,25 +468,6 @@ impl Editor<'_> {
         }
         Ok(())
     }
-}
-
-/// Warns of the first decimal that becomes text in SQLite, unless the statement has chosen that.
-fn decimals_warning(
-    connector: &ManagedConnector,
-    inputs: &BTreeMap<&str, &Relation>,
-) -> Option<String> {
-    let sink = connector.sink().filter(|_| connector.delivers_tables())?;
-    if !sink.jdbc()?.is_sqlite() || sink.decimals.is_some() {
-        return None;
-    }
-
-    let mut columns = inputs.values().flat_map(|it| &it.query.columns);
-    let column = columns.find(|it| it.type_oid == Type::Numeric.oid())?;
-    Some(format!(
-        "SQLite gets decimals such as {} as text, which is exact but does not compare as a \
-         number; for numbers, add the option decimals = 'number'",
-        column.name
-    ))
 }
 
 fn exists_already(connector: &ManagedConnector, existing: Existing) -> Result<String> {

@@ -48,6 +48,7 @@ impl Editor<'_> {
             view,
             mut connector,
         } = self.new_query_sink(create)?;
+        self.choose_decimals(&mut connector, old)?;
         if let Some(old) = old {
             require_owner(self.scope, old)?;
             require_creator(self.scope, old)?;
