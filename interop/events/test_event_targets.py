@@ -109,6 +109,15 @@ def test_other_databases(dev: Dev, clicks: str, kind: type[Target]) -> None:
     assert json.loads(first["list"]) == [1, None]
 
 
+def test_a_quotient_is_rounded_to_the_places_of_mariadb(dev: Dev, clicks: str) -> None:
+    target = MariaDb()
+    query = f"SELECT id, id / 3e15 AS share FROM {clicks}"
+    dev.query(f"CREATE SINK {clicks} FROM ({query}) INTO {target.into}")
+    first, *_ = assert_ids(dev, clicks, lambda: target.read(clicks), [1, 2, 2])
+    target.stop()
+    assert Decimal(first["share"]) == round(1 / Decimal("3e15"), 30)
+
+
 def test_http_gets_plain_rows_after_an_outage(dev: Dev, clicks: str) -> None:
     with Service() as service:
         service.status = 503

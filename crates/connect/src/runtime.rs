@@ -29,6 +29,7 @@ pub mod preview;
 pub(crate) mod requests;
 pub(crate) mod sink;
 pub(crate) mod source;
+mod sql_conversion;
 mod sql_events;
 mod sql_types;
 mod table_sink;

@@ -3,13 +3,14 @@
 
 use super::{
     failures::{Failure, Stage},
+    sql_conversion::ValueOptions,
     sql_events::EventConverter,
 };
 use crate::{
     Result,
     catalogue::Catalogue,
     config_def::{Config, Settings, with_prefix},
-    connector::{Converter, Finding, HeaderConverter, Predicate, Transformation},
+    connector::{Connector, Converter, Finding, HeaderConverter, Predicate, Transformation},
     payload::{self, Parts},
     plugins::named_fields::{HiddenFields, MISSING_FIELDS, NamedFields},
     record::{Header, Record},
@@ -307,6 +308,19 @@ impl Chain {
                 .get(MISSING_FIELDS)
                 .is_some_and(|it| it.trim().eq_ignore_ascii_case("ignore")),
         })
+    }
+
+    /// Lets a sink of SQL's events round their quotients to what its target holds. `connector` is
+    /// called only for such a sink.
+    pub(crate) fn fit_events(
+        &mut self,
+        settings: &Settings,
+        connector: impl FnOnce() -> Result<Box<dyn Connector>>,
+    ) -> Result<()> {
+        if let Some(events) = &mut self.events {
+            events.values = ValueOptions::of(settings, connector()?.decimal_support());
+        }
+        Ok(())
     }
 
     /// Returns fields that transformations name and that the first records do not have, each once.

@@ -2,12 +2,16 @@
 //!
 //! It takes the place of the converters, which see neither the header with the types nor the offset.
 
-use super::sql_types::Types;
+use super::{
+    sql_conversion::{Conversions, ValueOptions},
+    sql_types::Types,
+};
 use crate::{Error, Result, config_def::Settings, record::Record};
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
 use connect_api::table_sink::{
-    ColumnType, DOCUMENT, EVENT_TARGET, KEY_FIELD, RECORDS, TargetColumn,
+    ColumnType, DOCUMENT, DecimalSupport, EVENT_TARGET, KEY_FIELD, RECORDS, TableLayout,
+    TargetColumn,
 };
 use schema::data::{Data, Schema, Value};
 use sql_values::Type;
@@ -42,6 +46,7 @@ pub(super) struct EventConverter {
     /// Connectors name a table, an index or a folder after the topic of a record.
     target: Arc<str>,
     types: Types,
+    pub values: ValueOptions,
     key: EventKey,
     /// That of the last event.
     layout: Mutex<Option<Layout>>,
@@ -57,6 +62,8 @@ enum EventKey {
 
 struct Layout {
     codec: EventCodec,
+    table: TableLayout,
+    conversions: Conversions,
     schema: Arc<Schema>,
 }
 
@@ -74,6 +81,7 @@ impl EventConverter {
         Some(Self {
             target: settings.get(EVENT_TARGET)?.as_str().into(),
             types: Types::of(settings),
+            values: ValueOptions::of(settings, DecimalSupport::Unlimited),
             key,
             layout: Mutex::default(),
         })
@@ -117,48 +125,61 @@ impl EventConverter {
         if let Some(layout) = &*last
             && let Some(row) = layout.codec.decode(types, event).map_err(unreadable)?
         {
-            return layout.convert(&row, self.types);
+            return layout.convert(row, self.types);
         }
 
         let codec = EventCodec::of(types, event).map_err(unreadable)?;
         let row = codec.decode(types, event).map_err(unreadable)?;
         let row = row.expect("a codec reads the record that it was made from");
-        last.insert(Layout::new(codec, self.types)?)
-            .convert(&row, self.types)
+        last.insert(Layout::new(codec, self.types, &self.values)?)
+            .convert(row, self.types)
     }
 }
 
 impl Layout {
-    fn new(codec: EventCodec, types: Types) -> Result<Self> {
+    fn new(codec: EventCodec, types: Types, values: &ValueOptions) -> Result<Self> {
+        let columns = codec.columns().iter().map(|column| TargetColumn {
+            name: column.name.clone(),
+            column_type: ColumnType::Sql(column.kind),
+            modifier: column.modifier,
+            ..TargetColumn::default()
+        });
+        let mut table = TableLayout {
+            columns: columns.collect(),
+            ..TableLayout::default()
+        };
+        let conversions = values.apply(&mut table, codec.quotients());
+
         let mut fields = Schema::structure();
-        for (position, column) in codec.columns().iter().enumerate() {
-            let target = TargetColumn {
-                column_type: ColumnType::Sql(column.kind),
-                modifier: column.modifier,
-                ..TargetColumn::default()
-            };
+        for (position, column) in table.columns.iter().enumerate() {
             let schema = match codec.shape(position) {
-                Some(shape) if column.kind == Type::Jsonb => {
+                Some(shape) if column.kind() == Type::Jsonb => {
                     types.shaped_schema(shape)?.with_name(DOCUMENT)
                 }
                 Some(shape) => types.shaped_schema(shape)?,
-                None => types.schema(&target),
+                None => types.schema(column),
             };
             fields = fields.field(&column.name, schema);
         }
         Ok(Self {
             schema: Arc::new(fields.build()?),
             codec,
+            table,
+            conversions,
         })
     }
 
-    fn convert(&self, row: &[sql_values::Value], types: Types) -> Result<Data> {
+    fn convert(&self, mut row: Vec<sql_values::Value>, types: Types) -> Result<Data> {
+        // Only an option of tables gives a warning.
+        self.conversions
+            .convert(&self.table, std::slice::from_mut(&mut row));
+
         let fields = self.schema.fields().into_iter().flatten();
         let mut values = Vec::with_capacity(row.len());
-        for ((value, column), field) in row.iter().zip(self.codec.columns()).zip(fields) {
+        for ((value, column), field) in row.iter().zip(&self.table.columns).zip(fields) {
             values.push(match self.codec.shape(values.len()) {
                 Some(shape) => types.shaped_value(&column.name, value, shape, &field.schema)?,
-                None => types.field_value(&column.name, value, column.kind, &field.schema)?,
+                None => types.field_value(&column.name, value, column.kind(), &field.schema)?,
             });
         }
         Ok(Data::new(

@@ -8,7 +8,6 @@
 
 mod backlog;
 mod comparison;
-mod conversion;
 mod delivery;
 mod inputs;
 mod jobs;
@@ -21,6 +20,7 @@ mod transaction;
 
 use super::{
     context::WorkerContext,
+    sql_conversion::ValueOptions,
     task::{Command, Context, stop_requested},
 };
 use crate::{Error, Result, config_def::Settings};
@@ -29,7 +29,6 @@ use connect_api::{
     managed::{Requests, TableAction, TableComparison, TableRequest},
     table_sink::TableTarget,
 };
-use conversion::ValueOptions;
 use delivery::Delivery;
 use inputs::Inputs;
 use record_target::RecordTarget;

@@ -206,6 +206,14 @@ impl RowEncoder {
         }
     }
 
+    /// Tells a connector which columns it may round.
+    pub fn with_quotients(mut self, quotients: &[usize]) -> Self {
+        if let FormatEncoder::Events(encoder) = &mut self.format {
+            encoder.mark_quotients(quotients);
+        }
+        self
+    }
+
     /// Lets it write what the previous release cannot read, as soon as this flag is set.
     pub fn with_confirmation(mut self, is_upgrade_confirmed: Arc<AtomicBool>) -> Self {
         if let FormatEncoder::Events(encoder) = &mut self.format {

@@ -29,11 +29,14 @@ pub const TYPES_HEADER: &str = "mainstem.types";
 const BINARY_MARK: u8 = 0;
 
 /// What a record says about its columns, beside their types.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct Heading {
     names: Vec<String>,
     #[serde(default, skip_serializing_if = "Shapes::is_empty")]
     shapes: Shapes,
+    /// The positions of the columns that a target may round.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    quotients: Vec<usize>,
 }
 
 /// Returns the value of [`TYPES_HEADER`].
@@ -66,10 +69,11 @@ pub struct EventWriter {
 
 impl EventWriter {
     /// Returns the writer for these columns. Those with a shape need values of that.
-    pub fn new(columns: &[Column], shapes: &Shapes) -> Self {
+    pub fn new(columns: &[Column], shapes: &Shapes, quotients: &[usize]) -> Self {
         let heading = to_json(&Heading {
             names: columns.iter().map(|it| it.name.clone()).collect(),
             shapes: shapes.clone(),
+            quotients: quotients.to_vec(),
         });
         let length = (heading.len() as u32).to_be_bytes();
 
@@ -109,17 +113,22 @@ pub struct EventCodec {
     heading: Option<Vec<u8>>,
     columns: Vec<Column>,
     shapes: Shapes,
+    quotients: Vec<usize>,
 }
 
 impl EventCodec {
     /// Returns the codec for a record with this [`TYPES_HEADER`] and this value.
     pub fn of(header: &[u8], value: &[u8]) -> Result<Self> {
         let heading = split(value)?.0;
-        let Heading { names, shapes } = match heading {
+        let Heading {
+            names,
+            shapes,
+            quotients,
+        } = match heading {
             Some(json) => serde_json::from_slice(json).map_err(|_| Loss::Unreadable)?,
             None => Heading {
                 names: Members::read(value)?.names().map(str::to_owned).collect(),
-                shapes: Shapes::new(),
+                ..Heading::default()
             },
         };
 
@@ -132,6 +141,7 @@ impl EventCodec {
             heading: heading.map(<[u8]>::to_vec),
             columns: columns.collect::<Option<_>>().ok_or(Loss::Unreadable)?,
             shapes,
+            quotients,
         })
     }
 
@@ -143,6 +153,11 @@ impl EventCodec {
     /// Returns the shape of the column at a position, if its values have one.
     pub fn shape(&self, position: usize) -> Option<&Shape> {
         self.shapes.get(&position)
+    }
+
+    /// Returns the positions of the columns whose decimals the query has rounded already.
+    pub fn quotients(&self) -> &[usize] {
+        &self.quotients
     }
 
     /// Returns the row of a record, or `None` if that needs another codec. A document can come as
@@ -244,7 +259,7 @@ mod tests {
         let row = codec.decode(&header, JSON.as_bytes()).unwrap().unwrap();
 
         let mut value = Vec::new();
-        EventWriter::new(&columns(), &Shapes::new()).write(row, &mut value);
+        EventWriter::new(&columns(), &Shapes::new(), &[1]).write(row, &mut value);
         (header, value)
     }
 
@@ -256,6 +271,7 @@ mod tests {
 
         let codec = EventCodec::of(&header, &value).unwrap();
         assert_eq!(codec.columns(), columns());
+        assert_eq!(codec.quotients(), [1]);
         assert_eq!(codec.decode(&header, JSON.as_bytes()).unwrap(), None);
     }
 
@@ -269,7 +285,7 @@ mod tests {
         row[3] = Value::array(vec![Value::array(vec![Value::Int(1)])]);
 
         let mut value = Vec::new();
-        EventWriter::new(&columns(), &shapes).write(row, &mut value);
+        EventWriter::new(&columns(), &shapes, &[]).write(row, &mut value);
         assert_eq!(
             EventCodec::of(&header, &value).unwrap().shape(3),
             shapes.get(&3)

@@ -1,13 +1,14 @@
 //! Finds the tables of a sink in its manifest, and their columns and moments in their journals.
 
-use super::{
-    conversion::{Conversions, ValueOptions},
-    session::{Session, Upstream, read_error},
-};
+use super::session::{Session, Upstream, read_error};
 use crate::{
     Error, Result,
     config_def::Settings,
-    runtime::{denial::denial, guard::Guard},
+    runtime::{
+        denial::denial,
+        guard::Guard,
+        sql_conversion::{Conversions, ValueOptions},
+    },
 };
 use client::{Admin, Cluster, admin::DescribeClusterOptions};
 use connect_api::{

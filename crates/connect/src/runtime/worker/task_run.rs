@@ -296,10 +296,13 @@ impl TaskRun {
             .config
             .millis("offset.flush.interval.ms")
             .unwrap_or(Duration::MAX);
+        let mut chain = Chain::new(&shared.catalogue, &shared.config, config.settings())?;
+        chain.fit_events(config.settings(), || shared.connector(config.settings()))?;
+
         Ok(Context {
             id: self.id.clone(),
             run: self.run,
-            chain: Chain::new(&shared.catalogue, &shared.config, config.settings())?,
+            chain,
             policy: Policy::new(config),
             stall: config.millis("task.stall.timeout.ms"),
             flush_interval: flush_interval.min(sql_events::max_flush_interval(config.settings())),

@@ -41,9 +41,17 @@ impl EventEncoder {
             columns: columns.to_vec(),
             is_columnar,
             checked,
-            binary: EventWriter::new(columns, shapes),
+            binary: EventWriter::new(columns, shapes, &[]),
             json: JsonEncoder::new(columns, JsonStyle::TableRow),
             is_upgrade_confirmed: Arc::default(),
+        }
+    }
+
+    /// Leaves it to the worker to round these columns, because only that knows the limit of any
+    /// other target than a columnar one.
+    pub(super) fn mark_quotients(&mut self, quotients: &[usize]) {
+        if !self.is_columnar {
+            self.binary = EventWriter::new(&self.columns, &Shapes::new(), quotients);
         }
     }
 

@@ -43,7 +43,9 @@ pub(crate) fn sink_job(
             ValueSource::Rows(Box::new(LakeWriter(encoder)))
         }
         Some(encoder) => {
-            let encoder = encoder.with_confirmation(is_upgrade_confirmed);
+            let encoder = encoder
+                .with_quotients(&quotients)
+                .with_confirmation(is_upgrade_confirmed);
             ValueSource::Rows(Box::new(ValueEncoder { encoder, quotients }))
         }
         None => ValueSource::Original(schema_provider(view, registry, wait)),

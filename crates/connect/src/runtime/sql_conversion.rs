@@ -3,7 +3,8 @@
 //!
 //! Keys never change, because two of them could become equal.
 
-use crate::{config_def::Settings, runtime::sql_types::Types};
+use super::sql_types::Types;
+use crate::config_def::Settings;
 use connect_api::table_sink::{
     ColumnType, DECIMALS, DecimalSupport, ROUNDED_PLACES, TableLayout, TargetColumn, TargetRow,
     ZERO_DATES, is_zero_date,
