@@ -87,6 +87,31 @@ def test_iceberg_and_parquet_have_the_types(dev: Dev, clicks: str, tmp_path: Pat
         assert [tuple(row.values()) for row in rows] == dev.query(f"{query} ORDER BY id")
 
 
+def test_lakes_and_files_are_partitioned(dev: Dev, clicks: str, tmp_path: Path) -> None:
+    query = f"""SELECT id, timestamptz '2027-01-01 00:30+01' + id * interval '1 day' AS at,
+        nullif(id, 2) AS odd FROM {clicks}"""
+    create = f"CREATE SINK {{}} FROM ({query}) INTO {{}}"
+    lake = Iceberg()
+    for terms, error in [("day(id)", "id is int4"), ("day(gone)", "gone"), ("week(at)", "week")]:
+        with pytest.raises(psycopg.Error, match=error):
+            dev.query(create.format(clicks, lake.into_with(f"partition_by = '{terms}'")))
+
+    dev.query(create.format(clicks, lake.into_with("partition_by = 'days(at), bucket(4, id)'")))
+    assert_ids(dev, clicks, lambda: lake.read(clicks), [1, 2, 2])
+    fields = lake.table(clicks).spec().fields
+    assert [str(it.transform) for it in fields] == ["day", "bucket[4]"]
+
+    for kind in ["json", "parquet"]:
+        options = f"format = '{kind}', partition_by = 'day(at), odd', interval_ms = 200"
+        into = f"FILES (url = '{tmp_path / kind}', table = 't', {options})"
+        execute(dev, create.format(f"as_{kind}", into), f"FLUSH as_{kind}")
+        root = tmp_path / kind / "t"
+        assert {str(it.parent.relative_to(root)) for it in root.rglob(f"*.{kind}")} == {
+            "at_day=2027-01-01/odd=1",
+            "at_day=2027-01-02/odd=__HIVE_DEFAULT_PARTITION__",
+        }
+
+
 def test_postgres_has_the_types(dev: Dev, postgres: Server, clicks: str) -> None:
     postgres.query('CREATE SCHEMA "My.Shop"')
     into = f"JDBC (url = '{postgres.url}', schema = 'My.Shop', table = 'a.B')"

@@ -49,6 +49,8 @@ pub const DECIMALS: &str = "mainstem.table.decimals";
 pub const ZERO_DATES: &str = "mainstem.table.zero.dates";
 /// The schema or the namespace of the tables in the target.
 pub const NAMESPACE: &str = "mainstem.table.namespace";
+/// The terms that name the folders of files, such as `day(at),region`.
+pub const PARTITION_BY: &str = "mainstem.table.partition.by";
 /// The minimum time between two rounds of a table.
 pub const INTERVAL: &str = "mainstem.table.interval.ms";
 /// The records for a sink without a [`TableTarget`]: `documents`, `events` or `alerts`.

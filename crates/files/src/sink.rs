@@ -6,6 +6,7 @@
 
 mod commit_log;
 mod content;
+mod hive;
 mod origin;
 mod partition;
 mod partitioner;

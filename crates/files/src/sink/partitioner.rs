@@ -1,11 +1,13 @@
 //! Confluent's partitioners, which choose the folder of a record.
 
+use super::hive::Level;
 use connect_api::{
     config_def::{
         Config, Key,
         keys::{choice, list, optional, text},
     },
     record::Record,
+    table_sink::PARTITION_BY,
 };
 use file_io::settings::{number, refusal, simple_name, zone};
 use java::SimpleDateFormat;
@@ -32,6 +34,7 @@ pub(super) struct Partitioner {
 enum Scheme {
     Partition,
     Fields(Vec<String>),
+    Hive(Vec<Level>),
     Time {
         period_ms: i64,
         format: SimpleDateFormat,
@@ -98,7 +101,10 @@ impl Partitioner {
             time_format(config, pattern).map(|format| Scheme::Time { period_ms, format })
         };
         let scheme = match simple_name(config.string("partitioner.class")) {
-            "DefaultPartitioner" => Scheme::Partition,
+            "DefaultPartitioner" => match config.settings().get(PARTITION_BY) {
+                Some(terms) => Scheme::Hive(Level::parse_list(terms)),
+                None => Scheme::Partition,
+            },
             "FieldPartitioner" => match config.list("partition.field.name") {
                 [] => {
                     return Err(refusal(
@@ -173,7 +179,7 @@ impl Partitioner {
                     .ok_or_else(|| format!("the time {time_ms} is not milliseconds since 1970"))?;
                 local_ms - local_ms.rem_euclid(*period_ms)
             }
-            Scheme::Fields(_) => {
+            Scheme::Fields(_) | Scheme::Hive(_) => {
                 self.last = None;
                 0
             }
@@ -191,6 +197,14 @@ impl Partitioner {
         match &self.scheme {
             Scheme::Partition => folder += &format!("/partition={key}"),
             Scheme::Time { format, .. } => folder += &format!("/{}", format.format(key)),
+            Scheme::Hive(levels) => {
+                for level in levels {
+                    let value = level.value(field(record, &level.column)?);
+                    let name = escape(&level.name, self.escapes_colons);
+                    let value = escape(&value, self.escapes_colons).replace('=', "%3D");
+                    folder += &format!("/{name}={value}");
+                }
+            }
             Scheme::Fields(names) => {
                 for name in names {
                     let text = match field(record, name)?.value {

@@ -8,6 +8,7 @@ pub mod http;
 pub mod iceberg;
 pub mod jdbc;
 pub mod mongodb;
+pub mod partitioning;
 pub mod search;
 pub mod snowflake;
 pub mod target;
@@ -189,6 +190,16 @@ impl Sink {
             return Err(invalid(message).with_hint("Leave it out."));
         }
         kind.check_for_events()
+    }
+
+    /// Refuses an option that does not fit the columns of the sink's input.
+    pub fn check_columns(&self, columns: &[Column]) -> Result<()> {
+        self.target.kind().check_columns(columns)
+    }
+
+    /// Returns one of its options that the previous release would not follow after a rollback.
+    pub fn new_option(&self) -> Option<&'static str> {
+        self.target.kind().new_option(self)
     }
 
     /// Refuses a column that the key of an event would overwrite, and returns a warning about the

@@ -2,6 +2,7 @@
 use super::{
     DELIVERY_OPTIONS, Sink,
     derived::DerivedSettings,
+    partitioning::{PARTITION_BY, Partitioning},
     target::{Input, TargetKind},
 };
 use crate::{
@@ -12,11 +13,12 @@ use crate::{
         values::Choice,
     },
 };
-use connect_api::config_def::Settings;
-use query::Result;
+use connect_api::{config_def::Settings, table_sink};
+use query::{Column, Result};
 use serde::{Deserialize, Serialize};
 
-pub const OPTIONS: Statement = Statement::of_connector(&[&URL, &FORMAT], DELIVERY_OPTIONS);
+pub const OPTIONS: Statement =
+    Statement::of_connector(&[&URL, &FORMAT, &PARTITION_BY], DELIVERY_OPTIONS);
 
 options! {
     /// The format of the files.
@@ -53,6 +55,8 @@ pub(in crate::kinds) const BUCKETS: [(&str, &str, &str); 3] = [
 pub struct Files {
     pub url: String,
     pub format: FileFormat,
+    #[serde(default)]
+    pub partition_by: Partitioning,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -72,10 +76,14 @@ struct Location<'a> {
 }
 
 impl TargetKind for Files {
-    fn read(options: &mut GivenOptions, _input: Input<'_>) -> Result<Self> {
+    fn read(options: &mut GivenOptions, input: Input<'_>) -> Result<Self> {
+        let partition_by = Partitioning::read(options, input)?;
+        partition_by.check_for_folders()?;
+
         Ok(Self {
             url: marked_if_relative(options.require(&URL)?),
             format: options.take_or_default(&FORMAT)?,
+            partition_by,
         })
     }
 
@@ -87,6 +95,11 @@ impl TargetKind for Files {
         settings.fix("topics.dir", location.folder);
         settings.prefer("logs.dir", logs.trim_start_matches('/'));
         settings.prefer("flush.size", "1000000");
+        if let Some(terms) = self.partition_by.setting() {
+            settings.fix(table_sink::PARTITION_BY, &terms);
+            // A statement cannot choose a second partitioner.
+            settings.fix("partitioner.class", "DefaultPartitioner");
+        }
 
         let (format, values) = match self.format {
             FileFormat::Json => {
@@ -111,6 +124,18 @@ impl TargetKind for Files {
         // Two accounts or two servers can have buckets of one name.
         let server = ["azblob.account.name", "store.url"].map(|key| given.get(key).cloned());
         Some(parts.into_iter().chain(server).collect())
+    }
+
+    fn forget_tuning(&mut self) {
+        self.partition_by = Partitioning::default();
+    }
+
+    fn check_columns(&self, columns: &[Column]) -> Result<()> {
+        self.partition_by.check_columns(columns)
+    }
+
+    fn new_option(&self, _sink: &Sink) -> Option<&'static str> {
+        (!self.partition_by.is_empty()).then_some(PARTITION_BY.name)
     }
 
     fn default_interval_ms(&self) -> Option<u32> {

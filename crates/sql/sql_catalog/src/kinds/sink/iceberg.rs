@@ -2,6 +2,7 @@
 use super::{
     DELIVERY_OPTIONS, Sink,
     derived::DerivedSettings,
+    partitioning::{PARTITION_BY, Partitioning},
     target::{Input, TargetKind},
 };
 use crate::{
@@ -16,11 +17,13 @@ use connect_api::{
     table_sink,
     tables::{ICEBERG_SINK, iceberg_table_name},
 };
-use query::Result;
+use query::{Column, Result};
 use serde::{Deserialize, Serialize};
 
-pub const OPTIONS: Statement =
-    Statement::of_connector(&[&WAREHOUSE, &URL, &CATALOG, &NAMESPACE], DELIVERY_OPTIONS);
+pub const OPTIONS: Statement = Statement::of_connector(
+    &[&WAREHOUSE, &URL, &CATALOG, &NAMESPACE, &PARTITION_BY],
+    DELIVERY_OPTIONS,
+);
 
 options! {
     /// The location of Iceberg's warehouse.
@@ -50,6 +53,8 @@ pub struct Iceberg {
     pub url: Option<String>,
     pub catalog: Option<String>,
     pub namespace: String,
+    #[serde(default)]
+    pub partition_by: Partitioning,
 }
 
 impl TargetKind for Iceberg {
@@ -60,6 +65,7 @@ impl TargetKind for Iceberg {
             url: options.take(&URL)?,
             catalog: options.take(&CATALOG)?,
             namespace: namespace.unwrap_or_else(|| input.schema.to_owned()),
+            partition_by: Partitioning::read(options, input)?,
         })
     }
 
@@ -68,6 +74,10 @@ impl TargetKind for Iceberg {
         settings.fix_if_set("iceberg.catalog.warehouse", self.warehouse.as_ref());
         settings.fix_if_set("iceberg.catalog.uri", self.url.as_ref());
         settings.fix_if_set("iceberg.catalog.type", self.catalog.as_ref());
+        settings.fix_if_set(
+            "iceberg.tables.default-partition-by",
+            self.partition_by.setting(),
+        );
 
         let Some(events) = &sink.events else {
             settings.fix(table_sink::NAMESPACE, &self.namespace);
@@ -89,6 +99,18 @@ impl TargetKind for Iceberg {
 
     fn ignores(&self, setting: &str) -> bool {
         RECORD_SETTINGS.iter().any(|it| setting.ends_with(it))
+    }
+
+    fn forget_tuning(&mut self) {
+        self.partition_by = Partitioning::default();
+    }
+
+    fn check_columns(&self, columns: &[Column]) -> Result<()> {
+        self.partition_by.check_columns(columns)
+    }
+
+    fn new_option(&self, _sink: &Sink) -> Option<&'static str> {
+        (!self.partition_by.is_empty()).then_some(PARTITION_BY.name)
     }
 
     fn default_interval_ms(&self) -> Option<u32> {

@@ -8,7 +8,7 @@ use crate::{
     options::{enumeration, invalid, statements::Statement},
 };
 use connect_api::config_def::Settings;
-use query::{Error, Result};
+use query::{Column, Error, Result};
 use serde::{Deserialize, Serialize};
 
 /// What a sink reads.
@@ -51,6 +51,16 @@ pub(super) trait TargetKind {
     /// Refuses the options that are only for tables.
     fn check_for_events(&self) -> Result<()> {
         Ok(())
+    }
+
+    /// Refuses an option that does not fit the columns of the sink's input.
+    fn check_columns(&self, _columns: &[Column]) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns an option of the sink that must wait until the upgrade is confirmed.
+    fn new_option(&self, _sink: &Sink) -> Option<&'static str> {
+        None
     }
 
     /// Returns the names under which the target has the key of an event.

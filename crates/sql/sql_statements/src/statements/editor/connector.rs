@@ -217,6 +217,18 @@ impl Editor<'_> {
         Ok(())
     }
 
+    fn check_new_options(&self, sink: &Sink) -> Result<()> {
+        let Some(option) = sink.new_option() else {
+            return Ok(());
+        };
+
+        let client = self.scope.client;
+        let feature = format!("this sink's option {option}");
+        let check = client.service.commands.check_new_format(&feature);
+        let outcome = client.control.wait(Box::pin(check))?;
+        outcome.map_err(|it| Error::new(codes::NOT_IN_PREREQUISITE_STATE, it.to_string()))
+    }
+
     pub(super) fn new_sink(
         &self,
         create: &CreateSink,
@@ -374,6 +386,18 @@ impl Editor<'_> {
             rights.push(Operation::Alter.on_cluster());
         }
         self.scope.execution.require(rights)?;
+
+        let columns = match (&connector.role, inputs.values().next()) {
+            (Role::RelationSink { .. } | Role::QuerySink { .. }, Some(input)) => {
+                let all = input.table().columns.into_iter();
+                Vec::from_iter(all.filter(|it| !it.is_hidden))
+            }
+            _ => Vec::new(),
+        };
+        if let Some(sink) = connector.sink() {
+            sink.check_columns(&columns)?;
+            self.check_new_options(sink)?;
+        }
 
         let shares_place = |other: &&Arc<ManagedConnector>| {
             let sinks = connector.sink().zip(other.sink());
