@@ -131,7 +131,7 @@ def test_other_databases(dev: Dev, clicks: str, kind: type[Target]) -> None:
     target.stop()
     assert Decimal(first["price"]) == Decimal("0.25")
     assert "23:02:03.456789" in first["instant"]
-    assert json.loads(first["list"]) == [1, None]
+    assert first["list"] == "{1,NULL}"
 
 
 def test_a_quotient_is_rounded_to_the_places_of_mariadb(dev: Dev, clicks: str) -> None:

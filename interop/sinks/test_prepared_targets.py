@@ -273,8 +273,8 @@ def test_a_sink_of_events_shows_its_table(dev, name):
     dev.query(f"CREATE SOURCE {name}_in (page text) FROM WEBHOOK")
     target = Sqlite()
     create = f"CREATE SINK {name} FROM {name}_in INTO "
-    with pytest.raises(psycopg.Error, match="only for sinks of tables"):
-        dev.query(create + target.into_with("triggers = 'fire'"))
+    with pytest.raises(psycopg.Error, match="needs PostgreSQL"):
+        dev.query(create + target.into_with("triggers = 'skip'"))
 
     dev.query(create + target.into_with("table = 'visits'"))
     assert [row[0] for row in dev.query(f"SHOW SINK {name}")] == ["visits"]

@@ -29,6 +29,7 @@ pub mod preview;
 pub(crate) mod requests;
 pub(crate) mod sink;
 pub(crate) mod source;
+mod sql_appends;
 mod sql_conversion;
 mod sql_events;
 mod sql_types;

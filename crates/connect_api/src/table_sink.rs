@@ -8,9 +8,13 @@
 //!
 //! The target stores the worker's bookmark with its rows. So one that was restored from a backup
 //! gets what it lacks, and one that was dropped is filled again.
+//!
+//! A sink of events has no rounds. It only calls [`append`](TableTarget::append).
+mod events;
 mod joint;
 mod layout;
 
+pub use events::{AppendError, EventBatch, TargetEvent};
 pub use joint::{JointTable, JointTarget, Setback, TargetTransaction};
 pub use layout::{Alteration, ColumnType, TableLayout, TargetColumn};
 pub use sql_values::{Type, Value, Zone};
@@ -23,6 +27,14 @@ use tokio::sync::mpsc;
 pub const MANIFEST: &str = "mainstem.table.manifest";
 /// With it, a connector delivers the events that SQL writes to its topic, under this name.
 pub const EVENT_TARGET: &str = "mainstem.table.event.target";
+/// With it, those events go to the connector's [`TableTarget`], and not to its tasks.
+pub const APPENDS: &str = "mainstem.table.appends";
+/// The names of the columns by which a sink upserts into a table that others write too, with commas
+/// between them.
+pub const PRIMARY_KEY: &str = "mainstem.table.primary.key";
+/// The columns of a sink's only table as a JSON array of [`TargetColumn`], for
+/// [`check`](crate::connector::Connector::check).
+pub const COLUMNS: &str = "mainstem.table.columns";
 /// The first tables as a JSON array of names, for [`check`](crate::connector::Connector::check).
 pub const TARGETS: &str = "mainstem.table.targets";
 /// Their names if the target merges schemas. It is set if only the worker can tell that.
@@ -76,6 +88,13 @@ pub const ROUNDED_PLACES: u8 = 20;
 /// Returns the [`TableLayout::owner`] for a connector.
 pub fn owner(connector: &str, cluster_id: &str) -> String {
     format!("{connector} in the cluster {cluster_id}")
+}
+
+/// Returns the names in [`PRIMARY_KEY`].
+pub fn primary_key(settings: &Settings) -> Vec<String> {
+    let names = settings.get(PRIMARY_KEY).into_iter();
+    let names = names.flat_map(|it| it.split(','));
+    names.map(str::to_owned).collect()
 }
 
 /// Whether a stored owner is the sink with these settings. Without [`CLUSTER`], its name decides.
@@ -215,6 +234,18 @@ pub trait TableTarget: Send {
         table: &'a TableLayout,
         rows: mpsc::Sender<Vec<TargetRow>>,
     ) -> Step<'a, Result<()>>;
+
+    /// Writes those events that it does not have yet, all or none, and returns when they are
+    /// durable. If the layout has a key, an event replaces the values of the row with that key.
+    fn append<'a>(
+        &'a mut self,
+        table: &'a TableLayout,
+        batch: EventBatch<'a>,
+    ) -> Step<'a, std::result::Result<(), AppendError>> {
+        let _ = (table, batch);
+        let error = crate::Error::new("this target takes no events");
+        Box::pin(async { Err(AppendError::Target(error)) })
+    }
 
     /// Returns what people should know about a table although it goes on.
     fn warnings(&self, table: &str) -> Vec<String> {

@@ -10,7 +10,7 @@ use crate::{Error, Result, config_def::Settings, record::Record};
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
 use connect_api::table_sink::{
-    ColumnType, DOCUMENT, DecimalSupport, EVENT_TARGET, KEY_FIELD, RECORDS, TableLayout,
+    APPENDS, ColumnType, DOCUMENT, DecimalSupport, EVENT_TARGET, KEY_FIELD, RECORDS, TableLayout,
     TargetColumn,
 };
 use schema::data::{Data, Schema, Value};
@@ -42,12 +42,32 @@ fn types_of(raw: &ConsumedRecord) -> Option<&Bytes> {
     header.value.as_ref()
 }
 
+pub(super) fn unreadable(error: table::Error) -> Error {
+    Error::new("the event cannot be read").because(error)
+}
+
+/// Returns the columns of some events, without a name or a key.
+pub(super) fn layout_of(codec: &EventCodec) -> TableLayout {
+    let columns = codec.columns().iter().map(|column| TargetColumn {
+        name: column.name.clone(),
+        column_type: ColumnType::Sql(column.kind),
+        modifier: column.modifier,
+        ..TargetColumn::default()
+    });
+    TableLayout {
+        columns: columns.collect(),
+        ..TableLayout::default()
+    }
+}
+
 pub(super) struct EventConverter {
     /// Connectors name a table, an index or a folder after the topic of a record.
     target: Arc<str>,
     types: Types,
     pub values: ValueOptions,
     key: EventKey,
+    /// Whether the task reads the events itself.
+    passes_bytes: bool,
     /// That of the last event.
     layout: Mutex<Option<Layout>>,
 }
@@ -83,6 +103,7 @@ impl EventConverter {
             types: Types::of(settings),
             values: ValueOptions::of(settings, DecimalSupport::Unlimited),
             key,
+            passes_bytes: settings.contains_key(APPENDS),
             layout: Mutex::default(),
         })
     }
@@ -107,20 +128,24 @@ impl EventConverter {
                 Value::Map(vec![(Value::string(name.as_str()), place())].into())
             }
         };
+        let (key, value) = if self.passes_bytes {
+            let bytes = |part: &Bytes| Value::Bytes(part.clone().into());
+            (bytes(types), Data::schemaless(bytes(event)))
+        } else {
+            (key, self.value(types, event)?)
+        };
         Ok(Record {
             topic: Arc::clone(&self.target),
             partition: Some(raw.at.partition),
             offset: Some(raw.offset),
             timestamp: (raw.timestamp >= 0).then_some(raw.timestamp),
             key: Data::schemaless(key),
-            value: self.value(types, event)?,
+            value,
             headers: Vec::new(),
         })
     }
 
     fn value(&self, types: &[u8], event: &[u8]) -> Result<Data> {
-        let unreadable =
-            |error: table::Error| Error::new("the event cannot be read").because(error);
         let mut last = self.layout.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(layout) = &*last
             && let Some(row) = layout.codec.decode(types, event).map_err(unreadable)?
@@ -138,16 +163,7 @@ impl EventConverter {
 
 impl Layout {
     fn new(codec: EventCodec, types: Types, values: &ValueOptions) -> Result<Self> {
-        let columns = codec.columns().iter().map(|column| TargetColumn {
-            name: column.name.clone(),
-            column_type: ColumnType::Sql(column.kind),
-            modifier: column.modifier,
-            ..TargetColumn::default()
-        });
-        let mut table = TableLayout {
-            columns: columns.collect(),
-            ..TableLayout::default()
-        };
+        let mut table = layout_of(&codec);
         let conversions = values.apply(&mut table, codec.quotients());
 
         let mut fields = Schema::structure();

@@ -17,7 +17,7 @@ pub struct TableLayout {
     pub origin: String,
     /// Its columns. All but those of the key can be NULL.
     pub columns: Vec<TargetColumn>,
-    /// The positions of its key's columns. There is at least one.
+    /// The positions of its key's columns. Only events can have none.
     pub key: Vec<usize>,
     /// The names that it had before its source's database renamed it. No other
     /// table has one of them now. A target can move its copy from there.
@@ -107,6 +107,16 @@ impl TableLayout {
     /// Returns the columns of its key.
     pub fn key_columns(&self) -> impl Iterator<Item = &TargetColumn> {
         self.key.iter().filter_map(|at| self.columns.get(*at))
+    }
+
+    /// Makes the columns with these names its key. Fails with a name that it lacks.
+    pub fn choose_key<'a>(&mut self, names: &'a [String]) -> Result<(), &'a str> {
+        let position = |name: &'a String| {
+            let found = self.columns.iter().position(|it| it.name == *name);
+            found.ok_or(name.as_str())
+        };
+        self.key = names.iter().map(position).collect::<Result<_, _>>()?;
+        Ok(())
     }
 
     /// Returns the steps from an earlier layout to this one, in an order that works. Returns `None`

@@ -2,13 +2,16 @@
 //!
 //! Only the last record of each key counts. So a row that a target refuses is out of the way as
 //! soon as it is corrected, and all rows are simply the changes since the start of the log.
+mod chosen_key;
 mod epochs;
 mod format;
 
+pub use chosen_key::ChosenKey;
 pub use format::{RowFormat, value_of_text};
 
 use crate::{Error, Loss, Result, TopicIdentity, log::Log, source::Scratch};
 use bytes::Bytes;
+use chosen_key::{KeyChange, KeyedRows};
 use client::{
     Admin, Cluster, OnUnknownTopic, TopicPartition,
     admin::{IsolationLevel::ReadCommitted, OffsetSpec},
@@ -26,6 +29,8 @@ const MAX_BOOKMARK_AGE_MS: i64 = 84 * 3_600_000;
 const RECENT_MS: i64 = 5000;
 /// One call reads at most so far, so that its caller can report progress.
 const MAX_READ_OFFSETS: i64 = 50_000;
+const UNKNOWN_DELETIONS: &str = "rows may have left while the sink was off or replaced, and their \
+    keys are no longer known; if the target still has them, delete them there";
 
 /// How much of a log a target has. Targets store it as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -40,6 +45,9 @@ pub struct Bookmark {
     last_record: Option<(i64, i64)>,
     /// When the target had everything.
     pub time_ms: i64,
+    /// The [`ChosenKey::layout_hash`] with which the target has got all rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    complete_for: Option<u64>,
 }
 
 /// Which changes a feed passes on.
@@ -79,6 +87,10 @@ struct Changes {
     has_hidden_changes: bool,
     /// What the selection keeps.
     present: Scratch,
+    /// It takes the place of the selection, if the target has a key of its own.
+    keyed: Option<KeyedRows>,
+    /// Whether it also passes on the rows that the target has.
+    resends_rows: bool,
     epochs: Epochs,
 }
 
@@ -106,9 +118,45 @@ impl Feed {
                 visible_since_ms: None,
                 has_hidden_changes: false,
                 present: Scratch::default(),
+                keyed: None,
+                resends_rows: false,
                 epochs: Epochs::default(),
             },
         })
+    }
+
+    /// Makes a new feed pass on the last change of each value of other columns than the log's key.
+    /// It passes on no deletion from before its bookmark, because that key may be another's now.
+    pub fn choose_key(&mut self, key: ChosenKey) {
+        self.changes.selection = Selection::ChangesWithOldRows;
+        self.changes.keyed = Some(KeyedRows::new(key));
+    }
+
+    /// Whether the target of such a feed has got all rows up to a bookmark, with these columns.
+    pub fn is_complete(&self, bookmark: &Bookmark) -> bool {
+        bookmark.complete_for == self.layout_hash()
+    }
+
+    /// Makes such a feed pass on all rows to a target that has had some, after its attempt to resume.
+    pub fn resend_rows(&mut self) {
+        self.changes.resends_rows = true;
+        if let Some(keyed) = &mut self.changes.keyed {
+            keyed.has_unknown_deletions = self.changes.delivered.is_none();
+        }
+    }
+
+    /// Returns the bookmark that such a target stores before its first row. With it, the rows that
+    /// leave during an interrupted copy are deleted.
+    pub fn opening_bookmark(&self, time_ms: i64) -> Option<Bookmark> {
+        let is_needed = self.changes.keyed.is_some() && self.changes.delivered.is_none();
+        is_needed.then(|| Bookmark {
+            complete_for: None,
+            ..self.bookmark(time_ms)
+        })
+    }
+
+    fn layout_hash(&self) -> Option<u64> {
+        self.changes.keyed.as_ref().map(|it| it.key.layout_hash)
     }
 
     /// Makes a new feed go on after a bookmark. Returns `false` if some changes since are unknown.
@@ -228,23 +276,28 @@ impl Feed {
 
     /// Whether it has read up to a moment with these columns. Fails while a view's query does.
     pub fn is_at_moment(&self, format: &RowFormat) -> Result<bool> {
-        let RowFormat::View { layout, .. } = format else {
-            return Ok(true);
-        };
-        if !self.changes.epochs.is_complete(*layout) {
-            return Ok(false);
+        if let RowFormat::View { layout, .. } = format {
+            if !self.changes.epochs.is_complete(*layout) {
+                return Ok(false);
+            }
+            if let Some(reason) = self.changes.epochs.error() {
+                let message = format!("the query of the view fails: {reason}");
+                return Err(Error::Stopped(message));
+            }
         }
-        match self.changes.epochs.error() {
-            Some(reason) => Err(Error::Stopped(format!(
-                "the query of the view fails: {reason}"
-            ))),
+
+        match self.changes.keyed.as_ref().and_then(KeyedRows::problem) {
+            Some(problem) => Err(Error::Stopped(problem)),
             None => Ok(true),
         }
     }
 
-    /// Returns why a view lacks rows, if it does.
+    /// Returns why a view lacks rows, or why its target may have too many.
     pub fn warning(&self) -> Option<String> {
-        self.changes.epochs.warning()
+        let keyed = self.changes.keyed.as_ref();
+        let is_unsure = keyed.is_some_and(|it| it.has_unknown_deletions);
+        let of_view = self.changes.epochs.warning();
+        of_view.or_else(|| is_unsure.then(|| UNKNOWN_DELETIONS.to_owned()))
     }
 
     /// Returns the timestamp of the first change that is not delivered, if there is one.
@@ -281,6 +334,7 @@ impl Feed {
             offset: self.position,
             last_record: self.changes.last_record,
             time_ms,
+            complete_for: self.layout_hash(),
         }
     }
 
@@ -345,6 +399,12 @@ impl Changes {
         let Some(entry) = format.entry(record) else {
             return Ok(());
         };
+        let is_news = self.delivered.is_some_and(|it| record.offset >= it);
+        if let Some(keyed) = &mut self.keyed {
+            let changes = keyed.apply(format, entry, is_news)?;
+            return self.add_keyed(changes, is_news, record.timestamp);
+        }
+
         let earlier = self.remember(&entry)?;
         if Some(record.offset) < self.delivered {
             return Ok(());
@@ -386,6 +446,31 @@ impl Changes {
             }
         }
         self.pending_since_ms.get_or_insert(record.timestamp);
+        Ok(())
+    }
+
+    fn add_keyed(&mut self, changes: Vec<KeyChange>, is_news: bool, timestamp: i64) -> Result<()> {
+        if !is_news && self.delivered.is_some() && !self.resends_rows {
+            return Ok(());
+        }
+
+        // The deletion of an update's old row is replaced at once, and so reveals nothing.
+        let last_key = changes.last().filter(|it| !it.is_deletion).map(|it| it.key);
+        let is_hidden = Some(timestamp) < self.visible_since_ms;
+        for change in changes {
+            if change.is_deletion && last_key == Some(change.key) {
+                continue;
+            }
+            if change.is_deletion && (!is_news || is_hidden) {
+                self.has_hidden_changes |= is_news;
+                self.pending.set(&change.key, None)?;
+                continue;
+            }
+
+            self.has_deletions |= change.is_deletion;
+            self.pending.set(&change.key, Some(change.entry))?;
+            self.pending_since_ms.get_or_insert(timestamp);
+        }
         Ok(())
     }
 

@@ -17,7 +17,11 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let outage = "test_transactions.py::test_tables_go_on_together_after_an_outage";
     let commit = "test_transactions.py::test_all_tables_wait_for_a_refused_commit";
     let constraint = "test_alterations.py::test_a_constraint_that_cannot_stay_stops_the_table";
-    for test in [policies, triggers, outage, commit, constraint] {
+    let totals = "test_shared_tables.py::test_totals_leave_other_rows_and_columns_alone[Sqlite]";
+    let events = "test_shared_tables.py::test_events_take_the_option_decimals";
+    for test in [
+        policies, triggers, outage, commit, constraint, totals, events,
+    ] {
         pytest::check(session, &mut python(session.tools), test);
     }
     Ok(())
@@ -31,6 +35,7 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
         "test_values.py",
         "test_foreign_tables.py",
         "test_prepared_targets.py",
+        "test_shared_tables.py",
         "test_dumped_schemas.py",
         "test_transactions.py",
         "test_cluster.py",

@@ -44,9 +44,12 @@ impl Backlog {
             Some(RecordKind::Events) if input.format.is_view() => Selection::ChangesWithOldRows,
             _ => Selection::Changes,
         };
-        let feed = Feed::from_start(&session.cluster, &input.log, selection)
+        let mut feed = Feed::from_start(&session.cluster, &input.log, selection)
             .await
             .map_err(read_error)?;
+        if let Some(key) = &input.chosen_key {
+            feed.choose_key(key.clone());
+        }
 
         let mut backlog = Self {
             feed,
@@ -56,6 +59,9 @@ impl Backlog {
             settled_at: None,
         };
         backlog.copy = match backlog.bookmark() {
+            Some(bookmark) if input.chosen_key.is_some() => {
+                Box::pin(backlog.resume_shared(input, &bookmark, copy)).await?
+            }
             _ if copy.is_some() => copy,
             None => Some(CopyReason::NoBookmark),
             Some(bookmark) => {
@@ -67,6 +73,28 @@ impl Backlog {
             }
         };
         Ok(backlog)
+    }
+
+    /// A copy removes no row from a table that others write too, so it also needs the deletions
+    /// since the bookmark. Returns the reason for a copy, if there is one.
+    async fn resume_shared(
+        &mut self,
+        input: &Input,
+        bookmark: &Bookmark,
+        requested: Option<CopyReason>,
+    ) -> Result<Option<CopyReason>> {
+        let resumed = self.feed.resume(bookmark, &input.format, now_ms()).await;
+        let needed = if resumed.map_err(read_error)? {
+            (!self.feed.is_complete(bookmark)).then_some(CopyReason::NoBookmark)
+        } else {
+            Some(CopyReason::LostPosition)
+        };
+
+        let copy = requested.or(needed);
+        if copy.is_some() {
+            self.feed.resend_rows();
+        }
+        Ok(copy)
     }
 
     fn bookmark(&self) -> Option<Bookmark> {
@@ -213,6 +241,11 @@ impl Backlog {
             }
             None => CopyMode::Merge,
         };
+        if let Some(opening) = self.feed.opening_bookmark(now_ms()) {
+            let bookmark = serde_json::json!(opening).to_string();
+            let committed = target.commit(&input.layout, &bookmark);
+            Context::within(session.stall, "the start of a copy", committed).await?;
+        }
         self.lacks_deletions = mode == CopyMode::Merge && self.feed.has_hidden_changes();
         if mode == CopyMode::Merge {
             self.send(session, target, input, RowOperation::Delete)

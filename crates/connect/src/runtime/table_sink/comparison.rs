@@ -38,6 +38,7 @@ impl Snapshot {
         has_begun: Option<oneshot::Sender<()>>,
     ) -> Result<TableComparison> {
         let mut comparison = Comparison::new(&self.input.layout);
+        comparison.is_shared = self.input.chosen_key.is_some();
         let mut found = Box::pin(read_target(session, target, &comparison, has_begun)).await?;
         Box::pin(self.read_log(session, &mut comparison)).await?;
 
@@ -127,6 +128,8 @@ async fn read_target(
 
 struct Comparison<'a> {
     layout: &'a TableLayout,
+    /// Whether the target can also have the rows of others.
+    is_shared: bool,
     utc: Zone,
     /// The hash and the preview of each row that the target has not shown yet, by its key.
     unseen: Scratch,
@@ -137,6 +140,7 @@ impl<'a> Comparison<'a> {
     fn new(layout: &'a TableLayout) -> Self {
         Self {
             layout,
+            is_shared: false,
             utc: Zone::utc(),
             unseen: Scratch::default(),
             result: TableComparison::new(&layout.name),
@@ -170,6 +174,7 @@ impl<'a> Comparison<'a> {
         let (key, preview) = record.split_at(length);
         let key = String::from_utf8_lossy(key);
         match self.unseen.get(key.as_bytes())? {
+            None if self.is_shared => {}
             None => self.note(Mismatch::Extra, &key, preview),
             Some(entry) if !entry.starts_with(&hash) => {
                 self.note(Mismatch::Different, &key, &entry[HASH_BYTES..]);

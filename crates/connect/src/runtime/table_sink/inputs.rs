@@ -13,7 +13,9 @@ use crate::{
 use client::{Admin, Cluster, admin::DescribeClusterOptions};
 use connect_api::{
     managed,
-    table_sink::{MANIFEST, TableLayout, TargetColumn, TargetRow, name_in_schemas, owner},
+    table_sink::{
+        MANIFEST, TableLayout, TargetColumn, TargetRow, name_in_schemas, owner, primary_key,
+    },
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,10 +23,11 @@ use std::{
 };
 use table::{
     Directory, Loss, OriginalName, RowCodec, TableState, TopicIdentity,
-    feed::RowFormat,
+    feed::{ChosenKey, RowFormat},
     manifest::{Manifest, ManifestReader, Origin, Relation, is_result_log_of},
 };
 use web::Operation;
+use xxhash_rust::xxh3::xxh3_64;
 
 pub(super) struct Inputs {
     cluster: Cluster,
@@ -36,6 +39,7 @@ pub(super) struct Inputs {
     listed: Arc<Manifest>,
     values: ValueOptions,
     keeps_schemas: bool,
+    primary_key: Vec<String>,
     /// The topics that a grant opens in this pass over the tables, and since when.
     granted: BTreeMap<String, i64>,
     journals: BTreeMap<TopicIdentity, Directory>,
@@ -53,12 +57,18 @@ pub(super) struct Input {
     pub format: RowFormat,
     pub layout: TableLayout,
     pub conversions: Conversions,
+    /// It is set if the sink shares its table with others.
+    pub chosen_key: Option<ChosenKey>,
     version: u32,
 }
 
 impl Input {
     /// Gives rows the values that the target gets.
     pub(super) fn convert(&self, session: &Session, rows: &mut [TargetRow]) {
+        // A chosen key takes the place of `_key`.
+        for row in rows.iter_mut() {
+            row.truncate(self.layout.columns.len());
+        }
         if let Some(warning) = self.conversions.convert(&self.layout, rows) {
             session.update(&self.name, |progress| {
                 progress.rounding.get_or_insert(warning);
@@ -91,6 +101,7 @@ impl Inputs {
             listed: Arc::default(),
             values,
             keeps_schemas,
+            primary_key: primary_key(settings),
             granted: BTreeMap::new(),
             journals: BTreeMap::new(),
             fresh: BTreeSet::new(),
@@ -281,7 +292,9 @@ impl Inputs {
             key: format.key(),
             former_names: self.former_names_in_target(relation),
         };
+        let chosen_key = self.choose_key(&mut layout)?;
         Ok(Input {
+            chosen_key,
             name: relation.name.clone(),
             log: log.clone(),
             format,
@@ -289,6 +302,31 @@ impl Inputs {
             layout,
             version,
         })
+    }
+
+    /// Gives a layout the key that the sink's statement names, if it names one.
+    fn choose_key(&self, layout: &mut TableLayout) -> Result<Option<ChosenKey>> {
+        if self.primary_key.is_empty() {
+            return Ok(None);
+        }
+
+        // Only `_key` has no id.
+        layout.columns.retain(|it| it.id != 0);
+        layout.choose_key(&self.primary_key).map_err(|name| {
+            Error::new(format!(
+                "it has no column {name}; create the sink again with another primary_key"
+            ))
+        })?;
+
+        let columns = layout
+            .key
+            .iter()
+            .map(|at| (*at, layout.columns[*at].kind()));
+        let description = serde_json::json!([layout.origin, layout.columns, layout.key]);
+        Ok(Some(ChosenKey {
+            columns: columns.collect(),
+            layout_hash: xxh3_64(description.to_string().as_bytes()),
+        }))
     }
 
     /// Returns the time of the owner's grant, unless an ACL gives the topic's history anyway.

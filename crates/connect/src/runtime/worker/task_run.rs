@@ -21,6 +21,7 @@ use crate::{
         source::{
             Source, lost_tails::TailCheck, restored_topics::TopicWatch, restores::RestoreCheck,
         },
+        sql_appends::AppendTask,
         sql_events,
         table_sink::TableSink,
         target_paths::TargetPaths,
@@ -161,7 +162,12 @@ impl TaskRun {
 
         let config = shared.parse(&settings)?;
         let context = self.context(&config, secrets, guard.clone())?;
-        let task = shared.task(&settings, &own)?;
+        let task = if settings.contains_key(connect_api::table_sink::APPENDS) {
+            let connector = shared.connector(&settings)?;
+            Task::Sink(Box::new(AppendTask::new(connector, &settings)?))
+        } else {
+            shared.task(&settings, &own)?
+        };
         context.metrics.health().doubtful_paths = paths.warnings;
         context.metrics.health().step(Instant::now(), false);
 

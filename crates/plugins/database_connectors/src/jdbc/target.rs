@@ -3,6 +3,7 @@
 //! The table `_mainstem_sinks` beside them says which sink has each one, with its columns and its
 //! bookmark. A sink alters only the tables that it has created. It also takes an empty
 //! table of somebody else, and then changes only its rows, unless it is told to add columns.
+//! With `primary_key` it shares a table with others, and so does a sink of events; see `fit`.
 //!
 //! This file opens, copies and reads back one table. The changes of all go through `transaction`.
 
@@ -10,6 +11,8 @@ mod adoption;
 mod alter;
 mod columns;
 mod definitions;
+mod events;
+mod fit;
 mod locks;
 mod migration;
 mod mysql_session;
@@ -18,6 +21,7 @@ mod pool;
 mod quirks;
 mod renames;
 mod rows;
+mod sharing;
 mod staging;
 mod state;
 mod survey;
@@ -36,11 +40,12 @@ use connect_api::{
     config_def::Settings,
     connector::{Finding, Step},
     table_sink::{
-        CopyMode, CopyReason, JointTable, JointTarget, RowOperation, Setback, TableLayout,
-        TableTarget, TargetRow, TargetTransaction, WARNINGS,
+        AppendError, CopyMode, CopyReason, EventBatch, JointTable, JointTarget, RowOperation,
+        Setback, TableLayout, TableTarget, TargetRow, TargetTransaction, WARNINGS,
     },
 };
 use definitions::{Definitions, name_warning, plain};
+use events::EventTable;
 use locks::{Patience, Wanted};
 use migration::Migration;
 use options::Options;
@@ -91,6 +96,8 @@ struct Round {
     migration: Option<Migration>,
     /// The places of seconds in those columns of an adopted table that have fewer than six.
     time_places: BTreeMap<String, usize>,
+    /// The table of the last append. A sink of events has nothing else here.
+    event_table: Option<Arc<EventTable>>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -265,6 +272,9 @@ impl TableTarget for Target {
         reason: CopyReason,
     ) -> Step<'a, connect_api::Result<CopyMode>> {
         Box::pin(async move {
+            if self.pool.options.is_shared() {
+                return Ok(CopyMode::Merge);
+            }
             self.in_round(table, |it| it.begin_copy(table, reason))
                 .await?;
             Ok(CopyMode::Replace)
@@ -303,6 +313,14 @@ impl TableTarget for Target {
                 Err(error) => Err(self.pool.explain(error, table, Wanted::Table).await),
             }
         })
+    }
+
+    fn append<'a>(
+        &'a mut self,
+        table: &'a TableLayout,
+        batch: EventBatch<'a>,
+    ) -> Step<'a, Result<(), AppendError>> {
+        Box::pin(self.append_events(table, batch))
     }
 
     fn warnings(&self, table: &str) -> Vec<String> {
@@ -406,6 +424,9 @@ impl Connection {
     async fn open(&mut self, layout: &TableLayout) -> Result<Option<String>> {
         self.sql.check_names(layout)?;
         self.probe_lock(layout).await?;
+        if self.sql.options.is_shared() {
+            return Box::pin(self.open_shared(layout)).await;
+        }
         Box::pin(self.follow_rename(layout)).await?;
 
         let name = self.sql.name(&layout.name);
@@ -542,11 +563,12 @@ impl Connection {
         operation: RowOperation,
         rows: Vec<TargetRow>,
     ) -> Result<Self> {
+        let is_new_table = self.round.state.bookmark.is_none() && !self.sql.options.is_shared();
         let change = match operation {
             RowOperation::Delete => Change::Delete,
             // In a copy, keys that the target takes for equal must fail, and not replace each
             // other.
-            RowOperation::Upsert if self.round.state.bookmark.is_none() => Change::Insert,
+            RowOperation::Upsert if is_new_table => Change::Insert,
             RowOperation::Upsert => Change::Upsert,
         };
         let no_table = Table::default();

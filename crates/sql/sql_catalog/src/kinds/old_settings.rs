@@ -91,6 +91,7 @@ pub fn sink(system: &str, is_whole_schema: bool, stored: &Settings) -> Result<Co
         jdbc.defaults = ReplicaDefaults {
             avoids_triggers,
             writes_numbers: false,
+            appends_events: false,
             schemas: jdbc.schemas.take_if(|_| has_default_schemas),
         };
     }

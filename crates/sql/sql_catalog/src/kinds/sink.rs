@@ -179,8 +179,9 @@ impl Sink {
     }
 
     fn check_for_events(&self) -> Result<()> {
-        if self.decimals.is_some() || self.zero_dates.is_some() {
-            let message = "the options decimals and zero_dates are only for sinks of tables";
+        if self.jdbc().is_none() && (self.decimals.is_some() || self.zero_dates.is_some()) {
+            let message =
+                "the options decimals and zero_dates are only for sinks of tables, and for JDBC";
             return Err(invalid(message).with_hint("Round or cast the columns in the query."));
         }
 
@@ -189,7 +190,7 @@ impl Sink {
             let message = "this sink delivers events as they come, and has no interval_ms";
             return Err(invalid(message).with_hint("Leave it out."));
         }
-        kind.check_for_events()
+        Ok(())
     }
 
     /// Refuses an option that does not fit the columns of the sink's input.
@@ -344,6 +345,8 @@ impl Sink {
 
         if let Some(events) = &mut sink.events {
             events.topic.clear();
+            sink.decimals = None;
+            sink.zero_dates = None;
             // A service is known by its URL alone.
             if matches!(sink.target, Target::Http(_)) {
                 events.table.clear();

@@ -4,13 +4,19 @@ use connect_api::{
     config_def::Settings,
     managed::{self, TableComparison, TableRequest, TableStatus},
     status::ConnectorStatus,
-    table_sink,
+    table_sink::{self, ColumnType, TargetColumn},
 };
 use host::random_seed;
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use serde_json::{Value, json};
-use sql_catalog::{catalog::connectors::ManagedConnector, kinds::sink::jdbc::Jdbc};
+use sql_catalog::{
+    catalog::{
+        connectors::ManagedConnector,
+        relation::{Relation, RelationKind},
+    },
+    kinds::sink::jdbc::Jdbc,
+};
 use sql_runtime::connect_worker::{Worker, has_settings, is_outdated_worker};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -62,13 +68,24 @@ pub(super) enum Presence {
 impl ConnectorClient<'_> {
     /// Lets the connector try its settings on the other system. `targets` are the names of a
     /// sink's tables in its target, and `tables` those which they have if it merges schemas.
+    /// `input` is what a sink of one table reads.
     ///
     /// Returns warnings about their triggers, or about the tables of a sink that has its name in
     /// another cluster.
-    pub async fn validate(&self, targets: &[&str], tables: &[&str]) -> Result<Vec<String>> {
+    pub async fn validate(
+        &self,
+        targets: &[&str],
+        tables: &[&str],
+        input: Option<&Relation>,
+    ) -> Result<Vec<String>> {
         self.check_worker_release().await?;
 
         let mut settings = self.settings();
+        if let Some((jdbc, input)) = self.connector.jdbc().zip(input) {
+            let columns = self.target_columns(jdbc, input);
+            settings.insert(table_sink::COLUMNS.to_owned(), json!(columns).to_string());
+        }
+
         let mut warnings = Vec::new();
         if self.connector.delivers_tables() {
             settings.insert(table_sink::TARGETS.to_owned(), json!(targets).to_string());
@@ -97,6 +114,25 @@ impl ConnectorClient<'_> {
         }
         let message = format!("cannot create {}: {}", self.title(), problems.join("\n"));
         Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
+    }
+
+    fn target_columns(&self, jdbc: &Jdbc, input: &Relation) -> Vec<TargetColumn> {
+        let visible = input.table().columns.into_iter().filter(|it| !it.is_hidden);
+        let mut columns = Vec::from_iter(visible.map(|column| TargetColumn {
+            name: column.name,
+            column_type: ColumnType::Sql(column.kind),
+            modifier: column.modifier,
+            ..TargetColumn::default()
+        }));
+
+        let is_view = !matches!(input.kind, RelationKind::Table(_));
+        if is_view && self.connector.delivers_tables() && jdbc.primary_key.is_empty() {
+            columns.push(TargetColumn {
+                name: "_key".to_owned(),
+                ..TargetColumn::default()
+            });
+        }
+        columns
     }
 
     /// Lets a source that exists try other settings on its database.

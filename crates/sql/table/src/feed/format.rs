@@ -77,6 +77,14 @@ impl RowFormat {
         })
     }
 
+    /// Whether an entry has a row of a view in another generation of its columns.
+    pub(super) fn has_other_columns(&self, entry: &Entry<'_>) -> bool {
+        let Self::View { layout, .. } = self else {
+            return false;
+        };
+        !entry.is_deletion && LoggedRow::read(entry.row).is_some_and(|it| it.layout != *layout)
+    }
+
     /// Returns a value for each of its [`columns`](Self::columns). `stored` has the bytes from which
     /// the entry was read.
     pub(super) fn values(&self, entry: &Entry<'_>, stored: &Bytes) -> Result<Vec<Value>> {

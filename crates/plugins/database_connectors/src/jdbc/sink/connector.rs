@@ -14,7 +14,7 @@ use connect_api::{
     config_def::{Config, Settings},
     connector::{Connector, Finding, Step},
     record::SinkRecord,
-    table_sink::{DecimalSupport, MERGED_TARGETS, TARGETS, TableTarget},
+    table_sink::{APPENDS, DecimalSupport, EVENT_TARGET, MERGED_TARGETS, TARGETS, TableTarget},
 };
 
 /// All tasks of a sink are equal: they share the partitions of the topics.
@@ -37,6 +37,10 @@ impl SinkConnector {
 
     /// Connects, and looks for the tables that the topics need.
     async fn examine(&self) -> Result<Vec<Finding>, DatabaseError> {
+        if self.written.contains_key(APPENDS) {
+            let names = Vec::from_iter(self.written.get(EVENT_TARGET).cloned());
+            return self.target().examine(&self.written, &names).await;
+        }
         if let Some(targets) = self.written.get(TARGETS) {
             let target = self.target();
             let targets = match self.written.get(MERGED_TARGETS) {

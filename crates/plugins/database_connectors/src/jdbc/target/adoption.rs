@@ -5,6 +5,7 @@ use super::{
     definitions::plain,
     migration::Migration,
     options::Triggers,
+    sharing::announced_columns,
     state::{self, Custody, State},
     survey::triggers_query,
 };
@@ -35,14 +36,13 @@ impl Connection {
 
         let mut obstacles = Vec::new();
         for name in names {
-            if self
-                .database
-                .describe(&self.sql.name(name))
-                .await?
-                .is_none()
-            {
+            if self.sql.options.is_shared() {
+                obstacles.extend(self.examine_shared(settings, name).await?);
                 continue;
             }
+            let Some(table) = self.database.describe(&self.sql.name(name)).await? else {
+                continue;
+            };
             let state = if has_states {
                 self.state_of(name).await?
             } else {
@@ -51,7 +51,10 @@ impl Connection {
             match state {
                 Some(state) if is_owner(settings, &state.layout.owner) => {}
                 Some(state) => obstacles.push(state.foreign().message),
-                None => obstacles.extend(self.obstacle_to_adoption(name).await?),
+                None => {
+                    let obstacle = self.obstacle_to_adoption(name).await?;
+                    obstacles.extend(obstacle.or_else(|| obstacle_in_key(settings, name, &table)));
+                }
             }
             obstacles.extend(self.obstacle_in_triggers(name).await?);
         }
@@ -156,7 +159,8 @@ impl Connection {
             return Err(Error::permanent(format!(
                 "the table `{name}` has no column _key, which the sink needs for a view, and for \
                  an original without a primary key or with a deferrable one; give the original \
-                 an ordinary primary key, or drop this table so that the sink creates its own"
+                 an ordinary primary key, give a sink of this table alone the option primary_key, \
+                 or drop this table so that the sink creates its own"
             )));
         }
         if let Some(misfit) = columns::misfit(layout, &table, self.sql.quoting.dialect) {
@@ -202,7 +206,8 @@ impl Connection {
         if self.has_rows(&name, quirks).await? {
             return Ok(Some(format!(
                 "the table `{name}` has rows that this sink has not written; empty \
-                 or drop it, or choose another table or schema"
+                 or drop it, or choose another table or schema; with the option primary_key, a \
+                 sink leaves such rows alone"
             )));
         }
         self.obstacle_to_copy(&name).await
@@ -227,4 +232,19 @@ impl Connection {
             )
         }))
     }
+}
+
+/// The rows of a view bring a key of their own, unless the sink names another.
+fn obstacle_in_key(settings: &Settings, name: &str, table: &Table) -> Option<String> {
+    let needs_key = announced_columns(settings)?.last()?.name == "_key";
+    (needs_key && table.column("_key").is_none()).then(|| {
+        let key = table
+            .unique
+            .first()
+            .map_or("id".to_owned(), |it| it.join(", "));
+        format!(
+            "the table `{name}` has no column _key; name the columns that identify a row, \
+             as in primary_key = '{key}'"
+        )
+    })
 }

@@ -186,7 +186,7 @@ fn text_cell(value: &Value, kind: Type) -> Cell {
     }
 }
 
-/// Fails for a time whose seconds have more places than its column.
+/// Fails for a time or a decimal that has more places than its column.
 pub(super) fn check_times(
     layout: &TableLayout,
     row: &[Value],
@@ -205,8 +205,12 @@ pub(super) fn check_times(
                 .skip(*places)
                 .any(|it| it != b'0')
         {
+            let remedy = match column.kind() {
+                Type::Numeric => "round it in the query, or give that column more places",
+                _ => "give that column six places",
+            };
             return Err(Error::permanent(format!(
-                "the target would round the value {text:.100} of {}; give that column six places",
+                "the target would round the value {text:.100} of {}; {remedy}",
                 column.name
             )));
         }

@@ -3,7 +3,9 @@
 use crate::database::{address::Dialect, driver::Error};
 use connect_api::{
     config_def::Settings,
-    table_sink::{NAMESPACE, NEW_COLUMNS, SCHEMAS, SCHEMAS_BY_DEFAULT, TRIGGERS},
+    table_sink::{
+        APPENDS, NAMESPACE, NEW_COLUMNS, PRIMARY_KEY, SCHEMAS, SCHEMAS_BY_DEFAULT, TRIGGERS,
+    },
 };
 use std::sync::{
     Arc,
@@ -19,6 +21,8 @@ pub(super) struct Options {
     pub adds_columns: bool,
     /// Whether the name of a layout can have a schema.
     pub keeps_schemas: bool,
+    /// The name of its connector, if others may write its table too.
+    sharer: Option<String>,
     /// Whether the last new connection had the right to skip triggers.
     may_skip_triggers: Arc<AtomicBool>,
     is_upgrade_confirmed: Arc<AtomicBool>,
@@ -43,6 +47,7 @@ impl Options {
         // MySQL's schemas are other databases than the one that the statement names.
         let may_keep_schemas =
             dialect == Dialect::Postgres || !settings.contains_key(SCHEMAS_BY_DEFAULT);
+        let is_shared = settings.contains_key(APPENDS) || settings.contains_key(PRIMARY_KEY);
         Self {
             namespace: settings.get(NAMESPACE).cloned(),
             triggers: match setting(TRIGGERS) {
@@ -53,8 +58,21 @@ impl Options {
             },
             adds_columns: setting(NEW_COLUMNS) == "add",
             keeps_schemas: setting(SCHEMAS) == "keep" && may_keep_schemas,
+            sharer: is_shared.then(|| setting("name").to_owned()),
             may_skip_triggers: Arc::default(),
             is_upgrade_confirmed: Arc::default(),
+        }
+    }
+
+    pub(super) fn is_shared(&self) -> bool {
+        self.sharer.is_some()
+    }
+
+    /// Returns the name under which the state of a table is stored.
+    pub(super) fn state_key(&self, table: &str) -> String {
+        match &self.sharer {
+            Some(connector) => format!("{table} for {connector}"),
+            None => table.to_owned(),
         }
     }
 

@@ -3,6 +3,7 @@
 use super::definitions::Definitions;
 use crate::{
     database::{
+        address::Dialect,
         cell::Cell,
         driver::{Error, Write},
     },
@@ -92,22 +93,8 @@ impl State {
     }
 
     pub(super) fn write(&self, sql: &Definitions) -> Write {
-        let shape = Shape {
-            table: sql.name(TABLE),
-            change: Change::Upsert,
-            keys: vec![NAME.to_owned()],
-            others: vec![STATE.to_owned()],
-            has_other_key: false,
-            spares_heirs: false,
-        };
-        let values = [
-            self.layout.name.clone(),
-            serde_json::json!(self).to_string(),
-        ];
-        Write::new(
-            shape.statement(sql.quoting, 1),
-            values.map(|it| Cell::Text(it.into())).into(),
-        )
+        let key = sql.options.state_key(&self.layout.name);
+        write_row(sql, &key, serde_json::json!(self).to_string())
     }
 
     pub(super) fn foreign(&self) -> Error {
@@ -118,13 +105,44 @@ impl State {
     }
 }
 
+pub(super) fn write_row(sql: &Definitions, key: &str, json: String) -> Write {
+    change_row(sql, Change::Upsert, key, json)
+}
+
+/// Returns a statement that writes a row unless it exists.
+pub(super) fn provide_row(sql: &Definitions, key: &str, json: String) -> Write {
+    let mut insert = change_row(sql, Change::Insert, key, json);
+    insert.sql += &match sql.quoting.dialect {
+        Dialect::Mysql => format!(" ON DUPLICATE KEY UPDATE {NAME} = {NAME}"),
+        Dialect::Postgres | Dialect::Sqlite => " ON CONFLICT DO NOTHING".to_owned(),
+    };
+    insert
+}
+
+fn change_row(sql: &Definitions, change: Change, key: &str, json: String) -> Write {
+    let shape = Shape {
+        table: sql.name(TABLE),
+        change,
+        keys: vec![NAME.to_owned()],
+        others: vec![STATE.to_owned()],
+        has_other_key: false,
+        spares_heirs: false,
+    };
+    let values = vec![Cell::Text(key.into()), Cell::Text(json.into())];
+    Write::new(shape.statement(sql.quoting, 1), values)
+}
+
 pub(super) fn select(sql: &Definitions, table: &str) -> Write {
+    select_row(sql, &sql.options.state_key(table))
+}
+
+pub(super) fn select_row(sql: &Definitions, key: &str) -> Write {
     let query = format!(
         "SELECT {STATE} FROM {} WHERE {NAME} = {}",
         sql.quoting.table(&sql.name(TABLE)),
         placeholder(sql.quoting.dialect, 1)
     );
-    Write::new(query, vec![Cell::Text(table.into())])
+    Write::new(query, vec![Cell::Text(key.into())])
 }
 
 pub(super) fn select_all(sql: &Definitions) -> Write {

@@ -4,6 +4,7 @@
 use super::{
     Connection, Result, columns,
     definitions::{Definitions, MARK},
+    fit,
     quirks::Quirks,
     state::Custody,
 };
@@ -152,13 +153,19 @@ impl Connection {
             return Ok(None);
         };
         let is_adopted = self.round.state.custody == Custody::Adopted;
-        if columns::misfit(layout, &table, self.sql.quoting.dialect).is_some()
-            || !(is_adopted || self.has_mark(&name).await?)
-        {
+        let is_shared = self.sql.options.is_shared();
+        let misfit = if is_shared {
+            fit::misfit(layout, &table, self.sql.quoting.dialect)
+        } else {
+            columns::misfit(layout, &table, self.sql.quoting.dialect)
+        };
+        if misfit.is_some() || !(is_adopted || self.has_mark(&name).await?) {
             return Ok(None);
         }
 
-        let time_places = if is_adopted {
+        let time_places = if is_shared {
+            self.shared_places(layout, &table).await?
+        } else if is_adopted {
             self.time_places(&name).await?
         } else {
             BTreeMap::new()

@@ -33,7 +33,7 @@ use std::{collections::BTreeMap, sync::Arc};
 /// Statements are sent when their values have so many bytes.
 const BATCH_BYTES: usize = 1 << 20;
 /// If the worker's machine vanishes, PostgreSQL ends its transaction and so frees its locks.
-const ABANDONMENT: &str = "SET LOCAL idle_in_transaction_session_timeout = '60s'";
+pub(super) const ABANDONMENT: &str = "SET LOCAL idle_in_transaction_session_timeout = '60s'";
 
 pub(super) struct Transaction {
     pool: Arc<Pool>,
@@ -194,7 +194,8 @@ impl Transaction {
             let state = results[look.state]
                 .first()
                 .and_then(|row| State::read(name, &row[0]).ok());
-            let has_rows = !results[look.any_row].is_empty();
+            // Others may remove all rows of a table that they share.
+            let has_rows = self.pool.options.is_shared() || !results[look.any_row].is_empty();
             match state.filter(|it| !has_changed && is_expected(it, table, has_rows)) {
                 Some(state) => {
                     member.next = table.next.map(|bookmark| State {

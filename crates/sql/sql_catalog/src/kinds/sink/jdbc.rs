@@ -1,6 +1,6 @@
 //! `INTO JDBC`: PostgreSQL, MySQL, MariaDB and SQLite.
 use super::{
-    DELIVERY_OPTIONS, Sink,
+    DECIMALS, DELIVERY_OPTIONS, Sink, ZERO_DATES,
     derived::DerivedSettings,
     target::{Input, TargetKind},
 };
@@ -10,11 +10,11 @@ use crate::{
         declared::{PASSWORD, SCHEMA, URL, USER, options},
         invalid,
         statements::Statement,
-        values::Choice,
+        values::{Choice, Columns},
     },
 };
 use connect_api::table_sink;
-use query::Result;
+use query::{Column, Result};
 use serde::{Deserialize, Serialize};
 
 pub const OPTIONS: Statement = Statement::of_connector(
@@ -23,6 +23,7 @@ pub const OPTIONS: Statement = Statement::of_connector(
         &USER,
         &PASSWORD,
         &SCHEMA,
+        &PRIMARY_KEY,
         &SCHEMAS,
         &TRIGGERS,
         &NEW_COLUMNS,
@@ -31,6 +32,9 @@ pub const OPTIONS: Statement = Statement::of_connector(
 );
 
 options! {
+    /// The columns by which the sink upserts its rows. It then leaves the table's other rows and
+    /// columns alone.
+    PRIMARY_KEY: Columns = Columns, "primary_key";
     /// With `keep`, the tables of a database's other schemas go into schemas of the same names. That
     /// is the default in PostgreSQL, unless the sink has the option `schema`.
     SCHEMAS: Choice<Schemas> = Choice::of(&[
@@ -53,7 +57,7 @@ options! {
 
 /// The prefixes of the settings that the connector uses for tables. Its others are about records.
 const TABLE_SETTINGS: [&str; 3] = ["connection.", "consumer.override.", "errors."];
-/// The columns by which a repeated event replaces itself.
+/// The key of a table that a sink creates for events.
 const EVENT_KEY: [&str; 3] = ["_topic", "_partition", "_offset"];
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -63,6 +67,8 @@ pub struct Jdbc {
     pub user: Option<String>,
     pub password: Option<String>,
     pub schema: Option<String>,
+    #[serde(default)]
+    pub primary_key: Vec<String>,
     pub schemas: Option<Schemas>,
     pub triggers: Option<Triggers>,
     pub new_columns: Option<NewColumns>,
@@ -80,6 +86,10 @@ pub struct ReplicaDefaults {
     /// Whether SQLite gets decimals as numbers.
     #[serde(default)]
     pub writes_numbers: bool,
+    /// Whether events are written as the rows of tables are. Otherwise the plain connector writes
+    /// them, whose tables have other types.
+    #[serde(default)]
+    pub appends_events: bool,
     pub schemas: Option<Schemas>,
 }
 
@@ -111,12 +121,14 @@ impl TargetKind for Jdbc {
             user: options.take(&USER)?,
             password: options.take(&PASSWORD)?,
             schema: options.take(&SCHEMA)?,
+            primary_key: options.take(&PRIMARY_KEY)?.unwrap_or_default(),
             schemas: options.take(&SCHEMAS)?,
             triggers: options.take(&TRIGGERS)?,
             new_columns: options.take(&NEW_COLUMNS)?,
             defaults: ReplicaDefaults {
                 avoids_triggers: true,
                 writes_numbers: false,
+                appends_events: false,
                 schemas: None,
             },
         };
@@ -124,6 +136,10 @@ impl TargetKind for Jdbc {
         if jdbc.schemas.is_some() && !input.is_whole_schema {
             return Err(invalid("the option schemas is only for a sink FROM SCHEMA")
                 .with_hint("The options schema and table say where a single table goes."));
+        }
+        if !jdbc.primary_key.is_empty() && input.is_whole_schema {
+            let message = "the option primary_key is not for a sink FROM SCHEMA";
+            return Err(invalid(message).with_hint("Give that table a sink of its own."));
         }
         Ok(jdbc)
     }
@@ -134,11 +150,20 @@ impl TargetKind for Jdbc {
         settings.fix_if_set("connection.user", self.user.as_ref());
         settings.fix_if_set("connection.password", self.password.as_ref());
 
+        if !self.primary_key.is_empty() {
+            settings.fix(table_sink::PRIMARY_KEY, &self.primary_key.join(","));
+        }
+
         match &sink.events {
+            Some(_) if self.defaults.appends_events => {
+                settings.fix(table_sink::APPENDS, "true");
+                self.configure_tables(settings);
+            }
             Some(events) => self.configure_events(&events.table, settings),
             None => self.configure_tables(settings),
         }
-        if self.defaults.writes_numbers && sink.decimals.is_none() {
+        let writes_numbers = self.defaults.writes_numbers || self.defaults.appends_events;
+        if writes_numbers && sink.decimals.is_none() {
             settings.fix(table_sink::DECIMALS, "auto");
         }
     }
@@ -151,14 +176,35 @@ impl TargetKind for Jdbc {
         self.password = None;
         self.triggers = None;
         self.defaults.avoids_triggers = false;
+        self.defaults.appends_events = false;
     }
 
-    fn check_for_events(&self) -> Result<()> {
-        if self.triggers.is_some() || self.new_columns.is_some() {
-            let message = "the options triggers and new_columns are only for sinks of tables";
-            return Err(invalid(message).with_hint("Leave them out."));
+    fn check_columns(&self, columns: &[Column]) -> Result<()> {
+        for (position, name) in self.primary_key.iter().enumerate() {
+            if self.primary_key[..position].contains(name) {
+                return Err(invalid(format!("primary_key names {name} twice")));
+            }
+            if columns.iter().all(|it| it.name != *name) {
+                let message = format!("primary_key names '{name}', which the sink does not have");
+                return Err(invalid(message).with_hint("Select that column, or name another."));
+            }
         }
         Ok(())
+    }
+
+    fn new_option(&self, sink: &Sink) -> Option<&'static str> {
+        if !self.primary_key.is_empty() {
+            return Some(PRIMARY_KEY.name);
+        }
+
+        let of_events = [
+            sink.decimals.map(|_| DECIMALS.name),
+            sink.zero_dates.map(|_| ZERO_DATES.name),
+            self.triggers.map(|_| TRIGGERS.name),
+            self.new_columns.map(|_| NEW_COLUMNS.name),
+        ];
+        let first = of_events.into_iter().flatten().next();
+        first.filter(|_| sink.events.is_some())
     }
 
     fn event_key(&self) -> &'static [&'static str] {
@@ -169,7 +215,12 @@ impl TargetKind for Jdbc {
 impl Jdbc {
     fn configure_tables(&self, settings: &mut DerivedSettings) {
         let triggers = self.triggers.map(|it| TRIGGERS.word_for(&it));
-        let default_triggers = self.defaults.avoids_triggers.then_some("auto");
+        // A sink that makes no copy writes as the table's application does.
+        let default_triggers = if self.defaults.appends_events || !self.primary_key.is_empty() {
+            Some("fire")
+        } else {
+            self.defaults.avoids_triggers.then_some("auto")
+        };
         let new_columns = self.new_columns.map(|it| NEW_COLUMNS.word_for(&it));
         settings.fix_if_set(table_sink::NAMESPACE, self.schema.as_ref());
         settings.fix_if_set(table_sink::TRIGGERS, triggers.or(default_triggers));

@@ -48,11 +48,6 @@ pub(super) trait TargetKind {
         None
     }
 
-    /// Refuses the options that are only for tables.
-    fn check_for_events(&self) -> Result<()> {
-        Ok(())
-    }
-
     /// Refuses an option that does not fit the columns of the sink's input.
     fn check_columns(&self, _columns: &[Column]) -> Result<()> {
         Ok(())

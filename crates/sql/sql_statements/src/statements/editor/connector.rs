@@ -387,13 +387,10 @@ impl Editor<'_> {
         }
         self.scope.execution.require(rights)?;
 
-        let columns = match (&connector.role, inputs.values().next()) {
-            (Role::RelationSink { .. } | Role::QuerySink { .. }, Some(input)) => {
-                let all = input.table().columns.into_iter();
-                Vec::from_iter(all.filter(|it| !it.is_hidden))
-            }
-            _ => Vec::new(),
-        };
+        let has_one_input = !matches!(connector.role, Role::SchemaSink { .. });
+        let only_input = inputs.values().next().copied().filter(|_| has_one_input);
+        let mut columns = only_input.map(|it| it.table().columns).unwrap_or_default();
+        columns.retain(|it| !it.is_hidden);
         if let Some(sink) = connector.sink() {
             sink.check_columns(&columns)?;
             self.check_new_options(sink)?;
@@ -430,8 +427,9 @@ impl Editor<'_> {
             .control
             .wait(connectors.names_in_target(&connector, &tables))?;
         let targets = Vec::from_iter(names.iter().map(String::as_str));
-        self.warnings
-            .extend(client.control.wait(remote.validate(&targets, &tables))??);
+        let validation = remote.validate(&targets, &tables, only_input);
+        let warnings = client.control.wait(validation)??;
+        self.warnings.extend(warnings);
 
         let message = format!(
             "Created the {} {}.",

@@ -12,7 +12,10 @@ use sql_catalog::{
         dropped_sinks::DroppedSink,
         relation::Relation,
     },
-    kinds::sink::{Events, Sink},
+    kinds::{
+        ConnectorConfig,
+        sink::{Events, Sink, target::Target},
+    },
     options::statements::SINK_QUERY,
     views::{feed_options::Delivery, sink_options::plain_options},
 };
@@ -49,6 +52,7 @@ impl Editor<'_> {
             mut connector,
         } = self.new_query_sink(create)?;
         self.choose_decimals(&mut connector, old)?;
+        self.choose_writer_of_events(&mut connector, &view, old)?;
         if let Some(old) = old {
             require_owner(self.scope, old)?;
             require_creator(self.scope, old)?;
@@ -81,6 +85,45 @@ impl Editor<'_> {
         let verb = old.map_or("Created", |_| "Replaced");
         self.add_connector(connector)?;
         Ok(format!("{verb} the sink {}, which {effect}.", create.name))
+    }
+
+    /// Lets a database get events as it gets tables. A sink that continues an earlier one spells its
+    /// values as that has done, unless it has an option that the plain connector lacks.
+    fn choose_writer_of_events(
+        &self,
+        new: &mut ManagedConnector,
+        view: &Relation,
+        old: Option<&ManagedConnector>,
+    ) -> Result<()> {
+        let ConnectorConfig::Sink(sink) = &mut new.config else {
+            return Ok(());
+        };
+        if sink.events.is_none() || sink.jdbc().is_none() {
+            return Ok(());
+        }
+
+        let earlier = if let Some(old) = old {
+            old.jdbc().map(|it| it.defaults)
+        } else {
+            let topic = view.query.option("topic");
+            let dropped = self.predecessor(view, |it| it.view.read_topic() == topic)?;
+            dropped.and_then(|it| Some(it.connector.as_ref()?.jdbc()?.defaults))
+        };
+        let appends_events = if sink.new_option().is_some() {
+            true
+        } else if let Some(earlier) = earlier {
+            earlier.appends_events
+        } else {
+            let client = self.scope.client;
+            let commands = &client.service.commands;
+            let check = commands.check_new_format("a sink that keeps its position in the target");
+            client.control.wait(Box::pin(check))?.is_ok()
+        };
+
+        if let Target::Jdbc(jdbc) = &mut sink.target {
+            jdbc.defaults.appends_events = appends_events;
+        }
+        Ok(())
     }
 
     /// A replacement has the topic of the sink that exists, and a successor that of the dropped one.

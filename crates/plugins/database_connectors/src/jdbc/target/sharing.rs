@@ -1,0 +1,91 @@
+//! Opens a table that others may write too, for a sink with `primary_key`.
+//!
+//! A copy is only a round with all rows. Each sink has a state of its own for such a table.
+
+use super::{
+    Connection, Result, Round, fit,
+    state::{Custody, State},
+};
+use crate::database::driver::Error;
+use connect_api::{
+    config_def::Settings,
+    table_sink::{COLUMNS, ColumnType, DECIMALS, TableLayout, TargetColumn, Type, primary_key},
+};
+
+/// Returns the columns that `CREATE SINK` asks about, if it has only one table.
+pub(super) fn announced_columns(settings: &Settings) -> Option<Vec<TargetColumn>> {
+    serde_json::from_str(settings.get(COLUMNS)?).ok()
+}
+
+impl Connection {
+    /// Returns why the sink with these settings cannot write a table. It changes nothing.
+    pub(super) async fn examine_shared(
+        &mut self,
+        settings: &Settings,
+        name: &str,
+    ) -> Result<Option<String>> {
+        let Some(columns) = announced_columns(settings) else {
+            return Ok(None);
+        };
+        let mut layout = TableLayout {
+            name: name.to_owned(),
+            columns,
+            ..TableLayout::default()
+        };
+        if let Err(missing) = layout.choose_key(&primary_key(settings)) {
+            return Ok(Some(format!("the sink has no column {missing}")));
+        }
+
+        let writes_floats = settings.get(DECIMALS).is_some_and(|it| it == "number");
+        for (position, column) in layout.columns.iter_mut().enumerate() {
+            if writes_floats && column.kind() == Type::Numeric && !layout.key.contains(&position) {
+                column.column_type = ColumnType::Sql(Type::Float8);
+            }
+        }
+
+        self.sql.check_names(&layout)?;
+        let Some(table) = self.database.describe(&self.sql.name(name)).await? else {
+            return Ok(None);
+        };
+        let layout = fit::layout_for(&layout, Some(&table));
+        self.obstacle_to_sharing(&layout, &table).await
+    }
+
+    /// The bookmark outlasts other columns, because only it tells which rows have left since.
+    pub(super) async fn open_shared(&mut self, layout: &TableLayout) -> Result<Option<String>> {
+        let name = self.sql.name(&layout.name);
+        let mut stored = None;
+        if self.database.describe(&name).await?.is_some() {
+            stored = self.state_of(&layout.name).await?;
+        } else {
+            self.provide_state_table().await?;
+        }
+        if let Some(other) = stored.as_ref().filter(|it| it.layout.owner != layout.owner) {
+            return Err(Error::permanent(format!(
+                "the table `{name}` is written by {}; give this sink another name",
+                other.layout.owner
+            )));
+        }
+
+        let state = State {
+            bookmark: stored.as_ref().and_then(|it| it.bookmark.clone()),
+            ..State::new(layout, Custody::Adopted)
+        };
+        if stored.is_none_or(|it| it.layout != *layout) {
+            let write = state.write(&self.sql);
+            self.write_all(vec![write]).await?;
+        }
+
+        let table = Box::pin(self.provide_shared_table(layout)).await?;
+        let quirks = self.quirks(&name).await?;
+        let time_places = self.shared_places(layout, &table).await?;
+        self.round = Round {
+            state,
+            table: Some(table),
+            quirks,
+            time_places,
+            ..Round::default()
+        };
+        Ok(self.round.state.bookmark.clone())
+    }
+}

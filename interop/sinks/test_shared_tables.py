@@ -1,0 +1,134 @@
+"""A sink writes into a table of an application, which has other rows and columns too."""
+
+import json
+from collections.abc import Iterator
+
+import psycopg
+import pytest
+from sinks import await_status, execute, results
+from targets import MariaDb, Postgres, Sqlite, Target
+
+TOTALS = "SELECT shop, sum(amount) AS total FROM {}_in GROUP BY shop"
+
+
+@pytest.fixture(scope="module", params=[Postgres, MariaDb, Sqlite])
+def target(request: pytest.FixtureRequest) -> Iterator[Target]:
+    started = request.param()
+    yield started
+    started.stop()
+
+
+def read(target: Target, table: str, *columns: str) -> list[tuple[int, ...]]:
+    return sorted(tuple(int(row[it]) for it in columns) for row in target.read(table))
+
+
+def declare_events(dev, name: str, ids: list[int]) -> None:
+    dev.command("topic", "create", f"{name}_in", "--partitions", 1)
+    dev.query(f"CREATE SOURCE {name}_in (id int, n int) FROM KAFKA (topic = '{name}_in')")
+    dev.produce(f"{name}_in", [json.dumps({"id": it, "n": n}) for n, it in enumerate(ids)])
+
+
+def test_totals_leave_other_rows_and_columns_alone(dev, target, name):
+    def found():
+        assert results(dev, name) == {name: "equal"}
+        return read(target, name, "shop", "total", "seen")
+
+    execute(
+        target,
+        f"CREATE TABLE {name} (shop int PRIMARY KEY, total bigint, seen int NOT NULL DEFAULT 0)",
+        f"INSERT INTO {name} VALUES (1, 0, 1), (9, 9, 1)",
+    )
+    into = target.into_with("primary_key = 'shop'")
+    execute(
+        dev,
+        f"CREATE TABLE {name}_in (shop int, amount int)",
+        f"INSERT INTO {name}_in VALUES (1, 5), (2, 7)",
+        f"CREATE SINK {name} FROM ({TOTALS.format(name)}) INTO {into}",
+        "FLUSH",
+    )
+    assert found() == [(1, 5, 1), (2, 7, 0), (9, 9, 1)]
+
+    execute(dev, f"UPDATE {name}_in SET shop = 1", "FLUSH")
+    assert found() == [(1, 12, 1), (9, 9, 1)]
+
+    execute(target, f"INSERT INTO {name} VALUES (2, 2, 1)", f"UPDATE {name} SET total = 3")
+    dev.query(f"REFRESH SINK {name}")
+    assert found() == [(1, 12, 1), (2, 3, 1), (9, 3, 1)]
+
+
+def test_a_row_follows_its_key_which_no_other_may_have(dev, target, name):
+    into = target.into_with("primary_key = 'code'")
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY, code int)",
+        f"INSERT INTO {name} VALUES (1, 10), (2, 20)",
+        f"CREATE SINK {name} FROM {name} INTO {into}",
+        f"CHECK SINK {name}",
+        f"UPDATE {name} SET code = 11 WHERE id = 1",
+        "FLUSH",
+    )
+    assert read(target, name, "id", "code") == [(1, 11), (2, 20)]
+
+    dev.query(f"UPDATE {name} SET code = 20 WHERE id = 1")
+    await_status(dev, name, "the same primary_key")
+    dev.query(f"DELETE FROM {name} WHERE id = 2")
+    assert results(dev, name) == {name: "equal"}
+    assert read(target, name, "id", "code") == [(1, 20)]
+
+
+@pytest.mark.parametrize(
+    ("key", "option", "expected"),
+    [
+        ("", "", [(1, 0, 7), (1, 2, 7), (2, 1, 7), (9, 9, 9)]),
+        ("PRIMARY KEY", ", primary_key = 'id'", [(1, 2, 7), (2, 1, 7), (9, 9, 9)]),
+    ],
+)
+def test_events_bring_no_columns_along(dev, target, name, key, option, expected):
+    execute(
+        target,
+        f"CREATE TABLE {name} (id int {key}, n int, mine int DEFAULT 7)",
+        f"INSERT INTO {name} VALUES (9, 9, 9)",
+    )
+    declare_events(dev, name, [1, 2, 1])
+    into = target.into_with(f"table = '{name}'{option}")
+    execute(dev, f"CREATE SINK {name} FROM (SELECT id, n FROM {name}_in) INTO {into}")
+    dev.query(f"FLUSH {name}")
+
+    assert read(target, name, "id", "n", "mine") == expected
+    assert list(target.read(name)[0]) == ["id", "n", "mine"]
+
+
+def test_events_take_the_option_decimals(dev, name):
+    target = Sqlite()
+    declare_events(dev, name, [1])
+    into = target.into_with("decimals = 'exact'")
+    dev.query(f"CREATE SINK {name} FROM (SELECT id * 0.25 AS price FROM {name}_in) INTO {into}")
+    dev.query(f"FLUSH {name}")
+    assert [row["price"] for row in target.read(name)] == ["0.25"]
+
+
+@pytest.mark.parametrize(
+    ("columns", "key", "refusal"),
+    [
+        ("shop int PRIMARY KEY", "shop", "has no column total"),
+        ("shop int PRIMARY KEY, total int, owner int NOT NULL", "shop", "column owner"),
+        ("shop int, total int", "shop", "no primary key or unique index"),
+        ("shop int PRIMARY KEY, total int GENERATED ALWAYS AS (1) STORED", "shop", "column total"),
+        ("shop int PRIMARY KEY, total int", "id", "primary_key names 'id'"),
+        ("shop int PRIMARY KEY, total int", None, "primary_key = 'shop'"),
+    ],
+)
+def test_a_mismatch_is_refused(dev, target, name, columns, key, refusal):
+    target.query(f"CREATE TABLE {name} ({columns})")
+    dev.query(f"CREATE TABLE {name}_in (shop int, amount int)")
+    into = target.into_with(f"primary_key = '{key}'") if key else target.into
+    with pytest.raises(psycopg.Error, match=refusal):
+        dev.query(f"CREATE SINK {name} FROM ({TOTALS.format(name)}) INTO {into}")
+
+
+def test_a_type_that_cannot_hold_the_events_is_refused(dev, target, name):
+    target.query(f"CREATE TABLE {name} (id int)")
+    declare_events(dev, name, [1])
+    query = f"SELECT 'no ' || id AS id FROM {name}_in"
+    with pytest.raises(psycopg.Error, match="cannot hold the values of id"):
+        dev.query(f"CREATE SINK {name} FROM ({query}) INTO {target.into}")
