@@ -168,6 +168,21 @@ def test_an_adopted_table_gets_new_columns(dev, origin, target, name, follow):
     assert migrate("ADD d int DEFAULT 1") == "equal"
 
 
+def test_a_generated_column_is_left_to_the_target(dev, target, name):
+    twice = "twice int GENERATED ALWAYS AS (2 * n) STORED"
+    target.query(f"CREATE TABLE {name} (id int PRIMARY KEY, n int, {twice})")
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY, n int, twice int)",
+        f"INSERT INTO {name} VALUES (1, 1, 2)",
+        f"CREATE SINK {name} FROM {name} INTO {target.into}",
+    )
+    for statement in ["FLUSH", f"UPDATE {name} SET n = 2, twice = 4", f"REFRESH SINK {name}"]:
+        dev.query(statement)
+        assert results(dev, name) == {name: "equal"}
+    assert [int(row["twice"]) for row in target.read(name)] == [4]
+
+
 def test_a_sink_leaves_tables_out(dev, postgres, name, tmp_path):
     tables = "".join(f"CREATE TABLE {name}.{it} (id int PRIMARY KEY);" for it in ["a", '"B"'])
     into = f"JDBC (url = '{postgres.url}', schema = '{name}', triggers = 'skip')"

@@ -11,6 +11,9 @@ pub(crate) struct Table {
     pub(crate) unique: Vec<Vec<String>>,
     /// The column that numbers new rows.
     pub(crate) generated: Option<String>,
+    /// The columns of a copy that the database computes, so that the sink must not write them. The
+    /// drivers leave it empty.
+    pub(crate) computed: Vec<String>,
     /// Whether the rows that a failed transaction wrote stay, as with MySQL's MyISAM.
     pub(crate) cannot_roll_back: bool,
     /// MySQL's `TIMESTAMP` columns. They take an instant as well as what the session's clock shows.

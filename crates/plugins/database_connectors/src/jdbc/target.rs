@@ -553,7 +553,9 @@ impl Connection {
                 .unwrap_or(error)
         })?;
         let destination = self.destination(layout);
-        self.round.table = self.database.describe(&destination).await?;
+        let computed = self.round.computed_columns().to_vec();
+        let described = self.database.describe(&destination).await?;
+        self.round.table = described.map(|it| Table { computed, ..it });
         Ok(self)
     }
 

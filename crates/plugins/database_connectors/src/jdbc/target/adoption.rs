@@ -176,6 +176,7 @@ impl Connection {
             )));
         }
 
+        table.computed = self.computed_columns(layout).await?;
         if state.layout != *layout {
             state = State {
                 has_rows: state.has_rows,
@@ -188,6 +189,20 @@ impl Connection {
             time_places: self.time_places(&name).await?,
             ..Round::default()
         })
+    }
+
+    /// Returns the columns outside the key that are generated columns in the target.
+    pub(super) async fn computed_columns(&mut self, layout: &TableLayout) -> Result<Vec<String>> {
+        let rules = self.sql.column_rules(&self.sql.name(&layout.name));
+        let rows = self.query(rules).await?;
+
+        let computed = rows.iter().filter(|row| row[1].to_string() == "computed");
+        let mut names = Vec::from_iter(computed.map(|row| row[0].to_string()));
+        names.retain(|name| {
+            let position = layout.columns.iter().position(|it| it.name == *name);
+            position.is_some_and(|it| !layout.key.contains(&it))
+        });
+        Ok(names)
     }
 
     pub(super) async fn obstacle_to_adoption(&mut self, table: &str) -> Result<Option<String>> {

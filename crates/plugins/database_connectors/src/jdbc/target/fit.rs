@@ -96,7 +96,7 @@ impl Connection {
         for row in rows {
             let column = row[0].to_string();
             match (row[1].to_string().as_str(), is_selected(&column)) {
-                ("generated", true) => {
+                ("computed" | "identity", true) => {
                     return Ok(say(format!(
                         "computes its column {column} itself; leave that out of the query"
                     )));
@@ -147,21 +147,22 @@ impl Connection {
 }
 
 impl Definitions {
-    /// Returns a query for the name of each column, and whether it is `generated` or `required`.
-    fn column_rules(&self, name: &TableName) -> Write {
+    /// Returns a query for the name of each column, and whether it is `computed`, always an
+    /// `identity`, or `required`.
+    pub(super) fn column_rules(&self, name: &TableName) -> Write {
         let query = match self.quoting.dialect {
             // Versions before 12 have no `attgenerated`.
             Dialect::Postgres => {
                 "SELECT attname::text, CASE \
-                 WHEN attidentity = 'a' OR pg_catalog.to_jsonb(a) ->> 'attgenerated' <> '' \
-                 THEN 'generated' \
+                 WHEN attidentity = 'a' THEN 'identity' \
+                 WHEN pg_catalog.to_jsonb(a) ->> 'attgenerated' <> '' THEN 'computed' \
                  WHEN attnotnull AND NOT atthasdef AND attidentity = '' THEN 'required' \
                  ELSE '' END FROM pg_catalog.pg_attribute a \
                  WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
             }
             Dialect::Mysql => {
                 "SELECT column_name, CASE \
-                 WHEN extra LIKE '%VIRTUAL%' OR extra LIKE '%STORED%' THEN 'generated' \
+                 WHEN extra LIKE '%VIRTUAL%' OR extra LIKE '%STORED%' THEN 'computed' \
                  WHEN is_nullable = 'NO' AND column_default IS NULL \
                  AND extra NOT LIKE '%auto_increment%' THEN 'required' \
                  ELSE '' END FROM information_schema.columns \
@@ -170,7 +171,7 @@ impl Definitions {
             }
             // An INTEGER PRIMARY KEY numbers the rows by itself.
             Dialect::Sqlite => {
-                "SELECT name, CASE WHEN hidden IN (2, 3) THEN 'generated' \
+                "SELECT name, CASE WHEN hidden IN (2, 3) THEN 'computed' \
                  WHEN \"notnull\" AND dflt_value IS NULL \
                  AND NOT (pk = 1 AND upper(type) = 'INTEGER') THEN 'required' \
                  ELSE '' END FROM pragma_table_xinfo(?)"

@@ -45,7 +45,8 @@ impl Receiver<'_> {
     ) -> Result<Vec<Write>> {
         let layout = self.layout;
         let others = (0..layout.columns.len())
-            .filter(|at| change != Change::Delete && !layout.key.contains(at));
+            .filter(|at| change != Change::Delete && !layout.key.contains(at))
+            .filter(|at| !self.table.computed.contains(&layout.columns[*at].name));
         let others = Vec::from_iter(others);
 
         let names = |positions: &[usize]| {

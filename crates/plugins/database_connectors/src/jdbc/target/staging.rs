@@ -19,6 +19,11 @@ use connect_api::table_sink::{TableLayout, TargetColumn};
 const STAGED: &str = "_mainstem_staged";
 
 impl Round {
+    /// Returns the columns of the layout that the target fills by itself.
+    pub(super) fn computed_columns(&self) -> &[String] {
+        self.table.as_ref().map_or(&[], |it| it.computed.as_slice())
+    }
+
     /// Whether the table has values that are not the sink's. Fails if a copy could not keep them.
     pub(super) fn has_added_columns(&self, layout: &TableLayout) -> Result<bool> {
         let is_own = |name: &&str| {
@@ -27,7 +32,9 @@ impl Round {
         };
         let present = self.table.iter().flat_map(|it| &it.columns);
         let added = Vec::from_iter(present.map(|it| it.name.as_str()).filter(|it| !is_own(it)));
-        if added.len() <= self.quirks.generated_columns {
+        if added.is_empty()
+            || added.len() + self.computed_columns().len() <= self.quirks.generated_columns
+        {
             return Ok(false);
         }
 
@@ -55,8 +62,10 @@ impl Round {
         let name = |column: &TargetColumn| sql.quoting.identifier(&column.name);
         let value = |column: &TargetColumn| format!("{STAGED}.{}{}", name(column), cast(column));
 
-        let names = Vec::from_iter(layout.columns.iter().map(name)).join(", ");
-        let values = Vec::from_iter(layout.columns.iter().map(value)).join(", ");
+        let is_written = |column: &&TargetColumn| !self.computed_columns().contains(&column.name);
+        let written = layout.columns.iter().filter(is_written);
+        let names = Vec::from_iter(written.clone().map(name)).join(", ");
+        let values = Vec::from_iter(written.clone().map(value)).join(", ");
         let insert = format!(
             "INSERT INTO {table} ({names}) {}SELECT {values} FROM {staging} {STAGED}",
             sql.overriding()
@@ -80,10 +89,7 @@ impl Round {
             }
         };
 
-        let others = layout
-            .columns
-            .iter()
-            .filter(|column| layout.key_columns().all(|it| it != *column));
+        let others = written.filter(|column| layout.key_columns().all(|it| it != *column));
         let assignments = Vec::from_iter(others.map(|column| match sql.quoting.dialect {
             Dialect::Mysql => equation(column),
             Dialect::Postgres | Dialect::Sqlite => format!("{} = {}", name(column), value(column)),

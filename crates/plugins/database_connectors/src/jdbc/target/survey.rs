@@ -33,7 +33,8 @@ pub(super) struct Survey {
 impl Survey {
     /// Whether a row that is deleted and written again keeps all its values.
     pub(super) fn has_only_sink_columns(&self) -> bool {
-        self.table.columns.len() <= self.layout.columns.len() + self.quirks().generated_columns
+        let written = self.layout.columns.len() - self.table.computed.len();
+        self.table.columns.len() <= written + self.quirks().generated_columns
     }
 
     pub(super) fn quirks(&self) -> Quirks {
@@ -149,7 +150,7 @@ impl Connection {
             return Ok(known);
         }
 
-        let Some(table) = self.database.describe(&name).await? else {
+        let Some(mut table) = self.database.describe(&name).await? else {
             return Ok(None);
         };
         let is_adopted = self.round.state.custody == Custody::Adopted;
@@ -163,6 +164,9 @@ impl Connection {
             return Ok(None);
         }
 
+        if is_adopted && !is_shared {
+            table.computed = self.computed_columns(layout).await?;
+        }
         let time_places = if is_shared {
             self.shared_places(layout, &table).await?
         } else if is_adopted {
