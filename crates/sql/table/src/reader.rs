@@ -6,6 +6,7 @@ use crate::{
     TopicIdentity,
     copy::{IndexList, LocalCopy, Namespace, Origin, RecordMark, Upserts},
     log::{JournalTail, Log},
+    rows::Packer,
 };
 use client::{Cluster, consumer::ConsumedRecord};
 use std::{collections::BTreeMap, sync::Arc};
@@ -104,7 +105,7 @@ impl Reader {
         host: &dyn ReaderHost,
     ) -> Result<IndexList> {
         let (format, indexes) = host.indexes(id).unwrap_or((Arc::clone(codec), Vec::new()));
-        let definition = codec.key_definition();
+        let definition = codec.copy_definition();
         if let Some(copy) = self.copies.get_mut(id)
             && copy.rows.origin().definition == definition
         {
@@ -219,10 +220,15 @@ impl Reader {
     ) -> Result<()> {
         let log = self.log_of(id);
         let end = follower.target(id)?.partition().end;
-        let copy = self.copy_of(id);
-        if copy.position < end {
-            log.check_identity().await?;
+        if self.copies[id].position >= end {
+            return self.copy_of(id).rows.flush();
         }
+
+        // The codec can have a version that its transaction never commits.
+        let versions = self.tail.versions(id, self.state_of(id).version);
+        let packer = Packer::new(versions.as_ref());
+        let copy = self.copy_of(id);
+        log.check_identity().await?;
 
         let apply = |records: &[ConsumedRecord]| {
             let Some(last) = records.last() else {
@@ -235,7 +241,7 @@ impl Reader {
                     continue;
                 };
                 offsets.push(record.offset);
-                upserts.insert(codec.copy_key(&row.key)?, row.packed()?);
+                upserts.insert(codec.copy_key(&row.key)?, packer.pack(&row)?);
             }
 
             let counted = copy.rows.checkpoint() + offsets.len() as u64;

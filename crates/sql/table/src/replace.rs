@@ -312,11 +312,6 @@ impl OldRows<'_> {
 
     /// Returns the JSON that the latest version gives a row, so that equal rows have equal bytes.
     fn content(&self, stored: &[u8]) -> Result<Bytes> {
-        if self.ignored().is_empty()
-            && let Some(json) = self.codec.unpack_latest(stored)?
-        {
-            return Ok(json);
-        }
         Ok(self.content_of(self.codec.unpack(stored, &self.codec.all_columns())?))
     }
 

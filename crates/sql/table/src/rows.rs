@@ -15,6 +15,7 @@ mod texts;
 pub use cells::EncodedRow;
 pub(crate) use cells::parse_cell;
 pub(crate) use members::Members;
+pub(crate) use packed::Packer;
 pub use pinned::PinnedCodec;
 pub use texts::{Cell, canonical_text};
 
@@ -85,6 +86,8 @@ pub struct RowCodec {
     fields: Vec<(String, Type)>,
     /// The JSON before the value of each field: its name and a colon.
     labels: Vec<Vec<u8>>,
+    /// The OID of each field's type.
+    oids: Vec<u32>,
     key: Vec<usize>,
     key_names: Vec<String>,
     /// For each version, what each of the present columns was in it.
@@ -140,6 +143,7 @@ impl RowCodec {
         Self {
             versions: versions.clone(),
             labels: fields.iter().map(|(name, _)| label(name)).collect(),
+            oids: fields.iter().map(|(_, kind)| kind.oid()).collect(),
             fields,
             key,
             key_names,
@@ -217,10 +221,10 @@ impl RowCodec {
         Ok(sort_key(&self.decode_key(key)?))
     }
 
-    /// Returns all that [`copy_key`](Self::copy_key) depends on.
-    pub(crate) fn key_definition(&self) -> String {
+    /// Returns the form of a local copy's rows, and all that [`copy_key`](Self::copy_key) depends on.
+    pub(crate) fn copy_definition(&self) -> String {
         let types = self.key.iter().map(|it| self.fields[*it].1.name());
-        Vec::from_iter(types).join(",")
+        format!("{} {}", packed::FORM_NAME, Vec::from_iter(types).join(","))
     }
 
     pub(crate) fn decode_key(&self, key: &[u8]) -> Result<Vec<Value>> {

@@ -173,3 +173,54 @@ fn damaged_rows_are_errors() {
         assert!(codec.decode(&record, &[0]).is_err(), "{version} {json}");
     }
 }
+
+/// A copy must give each column as the topic does, whether it has the types of the row or not.
+fn check_copy(codec: &RowCodec, record: &RowRecord) {
+    let mut selections = Vec::from_iter(codec.all_columns().into_iter().map(|it| vec![it]));
+    selections.push(codec.all_columns().into_iter().rev().collect());
+
+    for known in [Some(&versions()), None] {
+        let packed = rows::Packer::new(known).pack(record).unwrap().unwrap();
+        for columns in &selections {
+            let expected = codec.decode(record, columns).ok().flatten();
+            assert_eq!(codec.unpack(&packed, columns).ok(), expected, "{columns:?}");
+        }
+    }
+}
+
+#[test]
+fn a_copy_reads_like_the_topic_after_any_migration() {
+    let record = RowCodec::new(&versions()).encode(&row()).unwrap();
+    let migrations: [fn(&mut Vec<TableColumn>); 6] = [
+        |_| {},
+        |columns| drop(columns.remove(1)),
+        |columns| columns.swap(2, 5),
+        |columns| columns[4].id = 7,
+        |columns| columns[1].type_name = "numeric".to_owned(),
+        |columns| {
+            for column in &mut columns[1..] {
+                column.type_name = "text".to_owned();
+            }
+        },
+    ];
+
+    for migrate in migrations {
+        let mut all = versions();
+        let mut next = all.current().clone();
+        migrate(&mut next.columns);
+        all.push(next);
+        check_copy(&RowCodec::new(&all), &record);
+    }
+}
+
+#[test]
+fn a_value_that_sql_lacks_fails_only_its_column_in_a_copy() {
+    let codec = RowCodec::new(&versions());
+    let record = RowRecord {
+        value: Some(ROW.replace("true", "\"maybe\"").into()),
+        ..codec.encode(&row()).unwrap()
+    };
+
+    assert!(codec.decode(&record, &[5]).is_err());
+    check_copy(&codec, &record);
+}

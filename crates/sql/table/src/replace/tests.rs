@@ -76,9 +76,8 @@ impl Table {
     fn rows(&self) -> Vec<Row> {
         let mut rows = Vec::new();
         for entry in self.snapshot.rows.rows() {
-            let json = self.codec.unpack_latest(&entry.unwrap().1).unwrap();
-            let json: serde_json::Value = serde_json::from_slice(&json.unwrap()).unwrap();
-            rows.push(["c1", "c2", "c3"].map(|name| json[name].as_i64().unwrap()));
+            let values = self.codec.unpack(&entry.unwrap().1, &[0, 1, 2]).unwrap();
+            rows.push([0, 1, 2].map(|column: usize| values[column].as_int()));
         }
         rows.sort_unstable();
         rows
@@ -143,7 +142,6 @@ fn a_packed_text_stays_the_same() {
 
     assert_eq!(codec.unpack(&packed, &codec.all_columns()).unwrap(), row);
     assert_eq!(codec.unpack_key(&packed).unwrap(), record.key);
-    assert_eq!(codec.unpack_latest(&packed).unwrap(), record.value);
 }
 
 #[test]
