@@ -95,6 +95,11 @@ pub trait RowFormat: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Whether a scan may pass over the rows that a condition on this column rejects.
+    fn can_filter(&self, _column: usize) -> bool {
+        false
+    }
+
     /// Returns the first column of the key, if a scan should look its values up.
     fn lookup_column(&self) -> Option<usize> {
         None

@@ -6,7 +6,7 @@ use super::{
 use crate::{Error, Result, RowRecord, rows::sort_key};
 use bytes::Bytes;
 use sql_values::{
-    Condition, Index, IndexColumn, IndexReader, KeyRange, Scan, ScanDirection, ScanRequest, Value,
+    Condition, Constraint, Index, IndexColumn, IndexReader, KeyRange, Scan, ScanDirection, ScanRequest, Value,
 };
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -22,6 +22,10 @@ use streams::{
 const FIRST_PAGE_ROWS: usize = 16;
 const MAX_PAGE_ROWS: usize = 1024;
 const MAX_PAGE_BYTES: usize = 256 << 10;
+
+/// A query notices that it must end only when it gets a row. So a scan passes on a row that it has
+/// rejected after this many, and the query rejects it again.
+const MAX_SKIPPED_ROWS: usize = 64;
 
 const ROWS_START: Bytes = Bytes::from_static(&[ROW]);
 const ROWS_END: Bytes = Bytes::from_static(&[ROW + 1]);
@@ -108,7 +112,22 @@ impl RowSnapshot {
                     .collect();
             }
         }
-        pages.into_scan(Some(&request.columns))
+
+        let mut constraints = request.constraints.clone();
+        constraints.retain(|it| self.format.can_filter(it.column));
+        if constraints.is_empty() {
+            return pages.into_scan(Some(&request.columns));
+        }
+
+        let filter_columns = ascending(constraints.iter().map(|it| it.column).collect());
+        let mut other_columns = ascending(request.columns.clone());
+        other_columns.retain(|it| !filter_columns.contains(it));
+        Box::new(FilteredScan {
+            pages,
+            constraints,
+            filter_columns,
+            other_columns,
+        })
     }
 
     /// Returns the rows in the order of an index.
@@ -344,6 +363,32 @@ impl Scan for RowScan {
         let columns = self.columns.get_or_insert_with(|| (0..row.len()).collect());
         self.pages.rows.format.read(&stored, columns, row)?;
         Ok(true)
+    }
+}
+
+/// Decodes the columns of its constraints first, and the others only for the rows that it returns.
+struct FilteredScan {
+    pages: Pages,
+    constraints: Vec<Constraint>,
+    filter_columns: Vec<usize>,
+    other_columns: Vec<usize>,
+}
+
+impl Scan for FilteredScan {
+    fn next(&mut self, row: &mut [Value]) -> sql_values::Result<bool> {
+        let mut skipped = 0;
+        while let Some((_, stored)) = self.pages.next().transpose()? {
+            let format = &self.pages.rows.format;
+            format.read(&stored, &self.filter_columns, row)?;
+
+            let accepts = |it: &Constraint| it.condition.accepts(&row[it.column]);
+            if skipped == MAX_SKIPPED_ROWS || self.constraints.iter().all(accepts) {
+                format.read(&stored, &self.other_columns, row)?;
+                return Ok(true);
+            }
+            skipped += 1;
+        }
+        Ok(false)
     }
 }
 

@@ -239,6 +239,11 @@ impl RowFormat for RowCodec {
         xxh3_64(&to_json(&(&self.versions, self.names.len())))
     }
 
+    fn can_filter(&self, column: usize) -> bool {
+        // The comparisons of this type ignore its padding.
+        self.fields[column].1 != Type::Bpchar
+    }
+
     fn lookup_column(&self) -> Option<usize> {
         // Equal values of this type can have other bytes.
         Some(self.key[0]).filter(|it| self.fields[*it].1 != Type::Bpchar)
