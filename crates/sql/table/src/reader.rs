@@ -1,15 +1,19 @@
 //! Keeps local copies of the tables of one journal.
 //!
 //! Nothing follows the topics in the background. Each call reads what has come since the last.
+//! To learn whether anything has, it sends one [`probe`]. That also serves the statements that were
+//! waiting for the reader when it was sent, because it finds all commits that they must see.
 use crate::{
     Error, Follower, Loss, Result, RowCodec, RowRecord, Snapshot, Step, TableId, TableState,
     TopicIdentity,
     copy::{IndexList, LocalCopy, Namespace, Origin, RecordMark, Upserts},
     log::{JournalTail, Log},
+    probe::{self, KnownLog},
     rows::Packer,
 };
 use client::{Cluster, consumer::ConsumedRecord};
 use std::{collections::BTreeMap, sync::Arc};
+use tokio::time::{Instant, timeout};
 
 /// A copy that has missed a tombstone starts again. Another can expire even then.
 const COPY_ATTEMPTS: u32 = 3;
@@ -29,6 +33,8 @@ pub struct Reader {
     journal: Log,
     tail: JournalTail,
     copies: BTreeMap<TableId, TableCopy>,
+    /// The journal's leader epoch before the last listing of its end that has succeeded.
+    listed_epoch: Option<i32>,
 }
 
 #[derive(Debug)]
@@ -37,6 +43,8 @@ struct TableCopy {
     /// superfluous.
     rows: LocalCopy<u64>,
     position: i64,
+    /// The brokers have confirmed its topic and the journal's end after this time.
+    confirmed_at: Option<Instant>,
 }
 
 type Tables = BTreeMap<TableId, Arc<RowCodec>>;
@@ -48,24 +56,78 @@ impl Reader {
             journal: Log::new(cluster, journal),
             tail: JournalTail::default(),
             copies: BTreeMap::new(),
+            listed_epoch: None,
         }
     }
 
-    /// Returns some tables at one moment, which has every commit that was acknowledged before.
+    /// Returns some tables at one moment, which has every commit that was acknowledged before `began`.
     pub async fn snapshots(
         &mut self,
         tables: &Tables,
         host: &dyn ReaderHost,
+        began: Instant,
     ) -> Result<BTreeMap<TableId, Snapshot>> {
-        self.journal.check_identity().await?;
+        if self.are_confirmed_since(tables, began) {
+            let end = Some(self.tail.position);
+            return Box::pin(self.read(tables, host, end)).await;
+        }
 
+        let asked_at = Instant::now();
+        let probed_end = Box::pin(self.probe(tables)).await;
+        let mut epoch = self.listed_epoch;
+        if probed_end.is_none() {
+            self.journal.check_identity().await?;
+            epoch = probe::leader_epoch(&self.journal).await;
+        }
+
+        let snapshots = Box::pin(self.read(tables, host, probed_end)).await?;
+        self.listed_epoch = epoch;
+        for id in tables.keys() {
+            self.copy_of(id).confirmed_at = Some(asked_at);
+        }
+        Ok(snapshots)
+    }
+
+    fn are_confirmed_since(&self, tables: &Tables, time: Instant) -> bool {
+        let confirmed_at = |id: &TableId| self.copies.get(id)?.confirmed_at;
+        !tables.is_empty() && tables.keys().all(|id| confirmed_at(id) > Some(time))
+    }
+
+    /// Returns the journal's last stable offset, if that and the tables' topics are confirmed.
+    async fn probe(&self, tables: &Tables) -> Option<i64> {
+        let mut logs = Vec::new();
+        for id in tables.keys() {
+            let state = self.tail.moment.tables.get(id)?;
+            logs.push(KnownLog {
+                log: Log::new(&self.journal.cluster, &state.topic),
+                position: self.copies.get(id)?.position,
+                end: state.partition().end_of_marker(),
+            });
+        }
+
+        let journal = KnownLog {
+            log: self.journal.clone(),
+            position: self.tail.position,
+            end: self.tail.position,
+        };
+        let probing = probe::stable_end(journal, self.listed_epoch?, logs);
+        timeout(probe::TIMEOUT, probing).await.ok()?
+    }
+
+    /// Catches up, and takes the snapshots. A `confirmed_end` of the journal also vouches for the topics.
+    async fn read(
+        &mut self,
+        tables: &Tables,
+        host: &dyn ReaderHost,
+        confirmed_end: Option<i64>,
+    ) -> Result<BTreeMap<TableId, Snapshot>> {
         let mut attempts = 1;
         loop {
             let mut indexes = Vec::new();
             for (id, codec) in tables {
                 indexes.push(self.prepare_copy(id, codec, host).await?);
             }
-            let follower = self.catch_up(tables).await?;
+            let follower = self.catch_up(tables, confirmed_end).await?;
 
             // Each table is looked at, so that all wrong copies start again together.
             let mut found = Vec::new();
@@ -113,7 +175,7 @@ impl Reader {
         }
 
         // Only the latest moment tells the table's topic.
-        self.catch_up(&Tables::new()).await?;
+        self.catch_up(&Tables::new(), None).await?;
         let state = self.tail.moment.tables.get(id).ok_or(Error::Dropped)?;
         if let Some(error) = &state.error {
             return Err(Error::Stopped(error.clone()));
@@ -131,18 +193,23 @@ impl Reader {
             namespace.replace().map_err(Error::Disk)?;
             rows = LocalCopy::open(cluster, &*namespace, origin, format, 0).await?;
         }
-        let position = rows.origin().next_offset(0);
-        self.copies.insert(id.clone(), TableCopy { rows, position });
+        let copy = TableCopy {
+            position: rows.origin().next_offset(0),
+            rows,
+            confirmed_at: None,
+        };
+        self.copies.insert(id.clone(), copy);
         Ok(indexes)
     }
 
-    async fn catch_up(&mut self, tables: &Tables) -> Result<Follower> {
+    async fn catch_up(&mut self, tables: &Tables, confirmed_end: Option<i64>) -> Result<Follower> {
         let mut follower = Follower::default();
         for id in tables.keys() {
             follower.follow(id.clone(), *self.copies[id].rows.checkpoint());
         }
         follower.take_moment(self.tail.moment_offset, &self.tail.moment);
 
+        let mut unused_end = confirmed_end;
         loop {
             if follower.is_recent() {
                 self.check_hold(tables, &follower)?;
@@ -150,7 +217,10 @@ impl Reader {
             let step = follower.step(self.tail.position, &|id| self.copies[id].position)?;
             match step {
                 Step::ListJournalEnd(isolation) => {
-                    let end = self.journal.end(isolation).await?;
+                    let end = match unused_end.take() {
+                        Some(end) => end,
+                        None => self.journal.end(isolation).await?,
+                    };
                     if end < self.tail.position {
                         self.journal.check_reaches(self.tail.position).await?;
                     }
@@ -172,7 +242,11 @@ impl Reader {
 
         // A copy must not hide that its topic is gone, which a restart would reveal.
         for id in tables.keys() {
-            self.log_of(id).check_identity().await?;
+            // A later moment can name another topic than the one that was confirmed.
+            let is_known = self.copies[id].rows.origin().topic == self.state_of(id).topic;
+            if confirmed_end.is_none() || !is_known {
+                self.log_of(id).check_identity().await?;
+            }
         }
         Ok(follower)
     }

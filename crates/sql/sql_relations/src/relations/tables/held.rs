@@ -10,7 +10,7 @@ use table::{
     CopySpace, Reader, ReaderHost, RowCodec, Snapshot, TableId, TopicIdentity,
     copy::{IndexList, Namespace},
 };
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, time::Instant};
 
 pub(super) struct HeldReader(Mutex<Reader>);
 
@@ -33,7 +33,8 @@ impl HeldReader {
         lasting: &dyn ReaderHost,
     ) -> table::Result<BTreeMap<TableId, Snapshot>> {
         let mut reader = self.0.lock().await;
-        let outcome = Box::pin(reader.snapshots(tables, &TemporaryHost { storage, lasting })).await;
+        let host = TemporaryHost { storage, lasting };
+        let outcome = Box::pin(reader.snapshots(tables, &host, Instant::now())).await;
         if matches!(outcome, Err(table::Error::PastHold)) {
             // Its copies were made for a later hold.
             reader.retain(|id| !tables.contains_key(id));

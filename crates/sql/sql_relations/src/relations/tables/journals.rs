@@ -67,8 +67,9 @@ impl StoredTables {
         let Journal { reader, held, .. } = self.journal(journal)?;
         let began = tokio::time::Instant::now();
         loop {
+            let asked_at = tokio::time::Instant::now();
             let mut latest = reader.lock().await;
-            let mut outcome = Box::pin(latest.snapshots(tables, self)).await;
+            let mut outcome = Box::pin(latest.snapshots(tables, self, asked_at)).await;
             if !latest.has_holds() {
                 held.release();
             }
