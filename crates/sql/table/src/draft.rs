@@ -7,6 +7,10 @@ use std::{collections::BTreeMap, mem::replace, sync::Arc};
 /// About what a change takes besides its JSON: entries in three maps, and their allocations.
 pub(crate) const CHANGE_OVERHEAD_BYTES: usize = 256;
 
+/// Up to these sizes, changes are cheap to copy and to keep.
+const MAX_SMALL_RECORDS: usize = 1024;
+const MAX_SMALL_BYTES: usize = 256 << 10;
+
 /// The key of [`TableState::counters`] for the numbers of rows.
 pub(crate) const ROW_COUNTER: u32 = 0;
 
@@ -82,6 +86,11 @@ impl Draft {
         rows.changes = Arc::clone(&self.records);
         rows.row_count = self.totals.rows;
         rows
+    }
+
+    pub(crate) fn is_small(&self) -> bool {
+        self.records.len() <= MAX_SMALL_RECORDS
+            && self.records.values().map(RowRecord::size).sum::<usize>() <= MAX_SMALL_BYTES
     }
 
     /// Starts a statement. `reserve` is told of the memory that each further change takes.

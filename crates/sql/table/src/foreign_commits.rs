@@ -4,6 +4,7 @@
 //! read only if it ends after those, and a server that is alone reads it once after its start.
 use crate::{
     Moment, Result, TopicIdentity,
+    journal::MOMENT_AND_MARKER,
     log::{JournalTail, Log},
 };
 use client::Cluster;
@@ -11,9 +12,6 @@ use std::{
     ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
-
-/// A moment is the last record of its transaction, so only the marker follows it.
-const MOMENT_AND_MARKER: i64 = 2;
 
 /// What a server knows of the commits to a journal that it has not made itself.
 #[derive(Debug)]

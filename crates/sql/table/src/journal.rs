@@ -18,6 +18,9 @@ use std::{collections::BTreeMap, fmt};
 pub(crate) const MOMENT_KEY: &str = "moment";
 const FORMAT: u32 = 1;
 
+/// A moment is the last record of its transaction, so only the marker follows it.
+pub(crate) const MOMENT_AND_MARKER: i64 = 2;
+
 /// Identifies a table in its journal, whatever its name is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TableId(String);

@@ -45,6 +45,7 @@ mod log;
 pub mod log_id;
 pub mod manifest;
 mod original;
+mod own_commit;
 mod probe;
 mod reader;
 mod replace;

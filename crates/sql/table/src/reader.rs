@@ -7,12 +7,14 @@ use crate::{
     Error, Follower, Loss, Result, RowCodec, RowRecord, Snapshot, Step, TableId, TableState,
     TopicIdentity,
     copy::{IndexList, LocalCopy, Namespace, Origin, RecordMark, Upserts},
+    journal::MOMENT_AND_MARKER,
     log::{JournalTail, Log},
+    own_commit::{OwnCommitSlot, OwnRows},
     probe::{self, KnownLog},
     rows::Packer,
 };
 use client::{Cluster, consumer::ConsumedRecord};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use tokio::time::{Instant, timeout};
 
 /// A copy that has missed a tombstone starts again. Another can expire even then.
@@ -35,6 +37,7 @@ pub struct Reader {
     copies: BTreeMap<TableId, TableCopy>,
     /// The journal's leader epoch before the last listing of its end that has succeeded.
     listed_epoch: Option<i32>,
+    own_commit: OwnCommitSlot,
 }
 
 #[derive(Debug)]
@@ -45,6 +48,28 @@ struct TableCopy {
     position: i64,
     /// The brokers have confirmed its topic and the journal's end after this time.
     confirmed_at: Option<Instant>,
+    /// The records after `position`, if the server's writer has handed them over.
+    own_rows: Option<OwnRows>,
+}
+
+impl TableCopy {
+    /// Applies the records that were handed over, if they lie before `end`, and returns their offsets.
+    fn apply_own_rows(&mut self, codec: &RowCodec, packer: &Packer, end: i64) -> Result<Range<i64>> {
+        let own = self.own_rows.take();
+        let Some(own) = own.filter(|it| it.start == self.position && it.end <= end) else {
+            return Ok(0..0);
+        };
+
+        let mut upserts = Upserts::new();
+        for row in own.records.values() {
+            upserts.insert(codec.copy_key(&row.key)?, packer.pack(row)?);
+        }
+
+        let counted = self.rows.checkpoint() + own.records.len() as u64;
+        self.rows.apply(upserts, own.last, counted)?;
+        self.position = own.end;
+        Ok(own.end - own.records.len() as i64..own.end)
+    }
 }
 
 type Tables = BTreeMap<TableId, Arc<RowCodec>>;
@@ -57,7 +82,12 @@ impl Reader {
             tail: JournalTail::default(),
             copies: BTreeMap::new(),
             listed_epoch: None,
+            own_commit: OwnCommitSlot::default(),
         }
+    }
+
+    pub(crate) fn with_own_commits(self, own_commit: OwnCommitSlot) -> Self {
+        Self { own_commit, ..self }
     }
 
     /// Returns some tables at one moment, which has every commit that was acknowledged before `began`.
@@ -67,6 +97,7 @@ impl Reader {
         host: &dyn ReaderHost,
         began: Instant,
     ) -> Result<BTreeMap<TableId, Snapshot>> {
+        self.take_own_commit();
         if self.are_confirmed_since(tables, began) {
             let end = Some(self.tail.position);
             return Box::pin(self.read(tables, host, end)).await;
@@ -76,6 +107,10 @@ impl Reader {
         let probed_end = Box::pin(self.probe(tables)).await;
         let mut epoch = self.listed_epoch;
         if probed_end.is_none() {
+            // A topic may have lost them, which a fetch reveals.
+            for (_, copy) in self.copies.iter_mut().filter(|it| tables.contains_key(it.0)) {
+                copy.own_rows = None;
+            }
             self.journal.check_identity().await?;
             epoch = probe::leader_epoch(&self.journal).await;
         }
@@ -86,6 +121,24 @@ impl Reader {
             self.copy_of(id).confirmed_at = Some(asked_at);
         }
         Ok(snapshots)
+    }
+
+    /// Takes the parts of the writer's last commit that are next in their logs.
+    fn take_own_commit(&mut self) {
+        let Some(commit) = self.own_commit.take() else {
+            return;
+        };
+
+        if commit.moment_offset == self.tail.position {
+            self.tail.moment = commit.moment;
+            self.tail.moment_offset = commit.moment_offset;
+            self.tail.position += MOMENT_AND_MARKER;
+        }
+        for (id, rows) in commit.rows {
+            if let Some(copy) = self.copies.get_mut(&id) {
+                copy.own_rows = Some(rows);
+            }
+        }
     }
 
     fn are_confirmed_since(&self, tables: &Tables, time: Instant) -> bool {
@@ -197,6 +250,7 @@ impl Reader {
             position: rows.origin().next_offset(0),
             rows,
             confirmed_at: None,
+            own_rows: None,
         };
         self.copies.insert(id.clone(), copy);
         Ok(indexes)
@@ -302,7 +356,12 @@ impl Reader {
         let versions = self.tail.versions(id, self.state_of(id).version);
         let packer = Packer::new(versions.as_ref());
         let copy = self.copy_of(id);
-        log.check_identity().await?;
+        for offset in copy.apply_own_rows(codec, &packer, end)? {
+            follower.count_record(id, offset);
+        }
+        if copy.position < end {
+            log.check_identity().await?;
+        }
 
         let apply = |records: &[ConsumedRecord]| {
             let Some(last) = records.last() else {

@@ -4,11 +4,12 @@
 //! its producer and then read the journal knows the last moment. If another one writes after that,
 //! it has fenced this one, whose commit then fails.
 use crate::{
-    Commit, Error, Moment, Result, RowRecord, TableId, TableState, TopicIdentity, VERSION_HEADER,
+    Commit, Error, Moment, Reader, Result, RowRecord, TableId, TableState, TopicIdentity, VERSION_HEADER,
     commit::JournalEntries,
     foreign_commits::ForeignCommits,
-    journal::{MOMENT_KEY, to_json},
+    journal::{MOMENT_AND_MARKER, MOMENT_KEY, to_json},
     log::{JournalTail, Log},
+    own_commit::{OwnCommit, OwnCommitSlot, OwnRows},
 };
 use client::{
     Cluster, ErrorCode, Producer,
@@ -19,6 +20,7 @@ use client::{
     },
 };
 use std::{
+    collections::BTreeMap,
     hash::{BuildHasher, RandomState},
     sync::Arc,
     time::Duration,
@@ -47,6 +49,13 @@ pub struct Writer {
     /// Is set between commits. Unless it has been fenced, `tail` has the last moment.
     producer: Option<TransactionalProducer>,
     foreign_commits: Arc<ForeignCommits>,
+    last_commit: OwnCommitSlot,
+}
+
+/// Where the records of an open transaction are.
+struct SentRecords {
+    moment_offset: i64,
+    rows: BTreeMap<TableId, OwnRows>,
 }
 
 enum Attempt {
@@ -66,7 +75,14 @@ impl Writer {
             tail: JournalTail::default(),
             producer: None,
             foreign_commits: Arc::new(ForeignCommits::new(cluster, journal)),
+            last_commit: OwnCommitSlot::default(),
         }
+    }
+
+    /// Returns a reader of the same journal, which gets small commits of this writer without a fetch.
+    pub fn reader(&self) -> Reader {
+        let reader = Reader::new(&self.journal.cluster, &self.journal.topic);
+        reader.with_own_commits(self.last_commit.clone())
     }
 
     /// Returns what tells the commits of all other writers from those of this one.
@@ -133,10 +149,11 @@ impl Writer {
         let mut producer = self.producer.take().expect("the writer has taken over");
         let mut entries = commit.after(&self.tail.moment)?;
         let transaction = producer.begin().await?;
-        let Some(offset) = self.send(&transaction, commit, &mut entries).await? else {
+        let Some(sent) = self.send(&transaction, commit, &mut entries).await? else {
             return Ok(Attempt::Aborted);
         };
 
+        let offset = sent.moment_offset;
         self.foreign_commits.note_own(self.tail.position, offset);
         match transaction.commit().await {
             Ok(()) => self.producer = bulk_timeout.is_none().then_some(producer),
@@ -157,6 +174,11 @@ impl Writer {
         let earlier = std::mem::replace(&mut self.tail.moment, entries.moment);
         self.tail.moment_offset = offset;
         self.until_visible(commit).await;
+        self.last_commit.put(OwnCommit {
+            moment: self.tail.moment.clone(),
+            moment_offset: offset,
+            rows: sent.rows,
+        });
         Ok(Attempt::Committed(earlier))
     }
 
@@ -192,30 +214,42 @@ impl Writer {
         Ok(())
     }
 
-    /// Sends the rows and then the moment, and returns the moment's offset. Returns `None` if a
-    /// broker had to be asked twice, and no longer knew an offset.
+    /// Sends the rows and then the moment. Returns `None` if a broker had to be asked twice, and no
+    /// longer knew an offset.
     async fn send(
         &self,
         transaction: &Transaction<'_>,
         commit: &Commit,
         entries: &mut JournalEntries,
-    ) -> Result<Option<i64>> {
+    ) -> Result<Option<SentRecords>> {
+        let mut rows = BTreeMap::new();
         for mut write in commit.writes() {
             let state = entries.moment.tables.get_mut(write.id);
             let Some(state) = state.filter(|_| write.count > 0) else {
                 continue;
             };
-            let Some(last) = send_rows(transaction, &state.topic.name, &mut write.records).await?
-            else {
+
+            // A copy recognizes its last record also by the timestamp, so the reader must get that.
+            let small_draft = commit.written.get(write.id).filter(|it| it.is_small());
+            let timestamp = small_draft.map(|_| host::clock::now_ms());
+            let sending = send_rows(transaction, &state.topic.name, &mut write.records, timestamp);
+            let Some(delivery) = sending.await? else {
                 continue;
             };
-            let Some(last) = last.wait().await?.offset else {
+            let delivered = delivery.wait().await?;
+            let Some(last) = delivered.offset else {
                 return Ok(None);
             };
 
             let partition = &mut state.partitions[0];
             if last + 1 < partition.end + write.count as i64 {
                 return Err(Log::new(&self.journal.cluster, &state.topic).shortened());
+            }
+            if let Some(draft) = small_draft
+                && let Some(timestamp) = delivered.log_append_time.or(timestamp)
+                && let Some(own) = OwnRows::new(draft, *partition, last, timestamp)
+            {
+                rows.insert(write.id.clone(), own);
             }
             partition.end = last + 1;
         }
@@ -231,7 +265,11 @@ impl Writer {
         let delivery = transaction
             .send(record(journal, MOMENT_KEY.as_bytes(), Some(&moment)))
             .await?;
-        Ok(delivery.wait().await?.offset)
+        let offset = delivery.wait().await?.offset;
+        Ok(offset.map(|moment_offset| SentRecords {
+            moment_offset,
+            rows,
+        }))
     }
 
     /// Finds out from the journal what became of a commit that has reported an error. Returns
@@ -267,7 +305,8 @@ impl Writer {
     /// The coordinator confirms a commit before it has written the markers. Waiting for them here
     /// lets readers go by the last stable offset, so that a dead writer holds up none of them.
     async fn until_visible(&self, commit: &Commit) {
-        let mut ends = vec![(self.journal.clone(), self.tail.position)];
+        let end_of_marker = self.tail.moment_offset + MOMENT_AND_MARKER;
+        let mut ends = vec![(self.journal.clone(), end_of_marker)];
         for state in commit
             .written
             .keys()
@@ -300,11 +339,12 @@ fn bulk_timeout(commit: &Commit) -> Option<Duration> {
     (bytes >= BULK_BYTES).then_some(timeout.min(MAX_TIMEOUT))
 }
 
-/// Returns the delivery of the last row.
+/// Returns the delivery of the last row. Without a timestamp, each row gets the present time.
 pub(crate) async fn send_rows(
     transaction: &Transaction<'_>,
     topic: &str,
     rows: &mut (dyn Iterator<Item = Result<RowRecord>> + Send + '_),
+    timestamp: Option<i64>,
 ) -> Result<Option<Delivery>> {
     let mut last = None;
     for row in rows {
@@ -316,6 +356,7 @@ pub(crate) async fn send_rows(
         }];
         let record = Record {
             headers: &headers,
+            timestamp,
             ..record(topic, &row.key, row.value.as_deref())
         };
         last = Some(transaction.send(record).await?);

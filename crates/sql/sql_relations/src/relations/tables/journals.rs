@@ -147,7 +147,7 @@ impl StoredTables {
         let journal = journals.entry(topic.clone()).or_insert_with(|| {
             let writer = Writer::new(cluster, topic);
             Journal {
-                reader: Arc::new(Reader::new(cluster, topic).into()),
+                reader: Arc::new(writer.reader().into()),
                 held: Arc::new(HeldReader::new(cluster, topic)),
                 foreign_commits: writer.foreign_commits(),
                 writer: Arc::new(writer.into()),
