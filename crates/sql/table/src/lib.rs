@@ -8,6 +8,7 @@
 //! A [`Follower`] decides what a reader reads next, and when it may show what it has. [`Reader`]
 //! keeps a local [copy] with it, and hands out [`Snapshot`]s. A [`Draft`] puts uncommitted changes
 //! over a snapshot, and [`Writer`] commits them unless what they were computed from has changed.
+//! Statements that wait for the same writer share a commit in a [`CommitGroup`].
 //! A [`Replacement`] finds the changes that turn a snapshot into any number of given rows.
 //!
 //! The tables of a database have the writer in [`source`], whose moments can span several
@@ -27,6 +28,7 @@
 
 mod collations;
 mod commit;
+mod commit_group;
 pub mod copy;
 mod description;
 mod directory;
@@ -59,6 +61,7 @@ mod survey;
 mod writer;
 
 pub use commit::{Commit, Rewrite};
+pub use commit_group::{CommitGroup, GroupVerdict};
 pub use copy::CopySpace;
 pub use description::{Description, TableColumn, Versions};
 pub use directory::Directory;

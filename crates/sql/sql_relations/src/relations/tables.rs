@@ -4,5 +4,6 @@
 pub mod file;
 mod held;
 pub mod journals;
+pub mod shared_writer;
 mod topics;
 pub mod transaction;

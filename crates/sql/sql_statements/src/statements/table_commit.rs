@@ -18,10 +18,10 @@ use sql_catalog::{
     },
     engine::object_changes::Edit,
 };
-use sql_relations::relations::tables::transaction::TableTransaction;
+use sql_relations::relations::tables::{shared_writer::GroupMember, transaction::TableTransaction};
 use sql_runtime::rights::read_only::check_topic;
 use std::collections::BTreeSet;
-use table::{Commit, DroppedTable, TableId, TopicIdentity, Writer};
+use table::{Commit, DroppedTable, GroupVerdict, TableId, TopicIdentity, Writer};
 use web::Operation;
 
 /// After these errors, the command may still be written.
@@ -31,6 +31,8 @@ const DOUBTFUL: [SqlState; 4] = [
     codes::CONNECTION_FAILURE,
     SqlState::QUERY_CANCELED,
 ];
+
+const INTERRUPTION_HINT: &str = "The transaction may have taken effect.";
 
 pub(super) fn commit(
     client: &Client,
@@ -71,22 +73,37 @@ pub(super) fn commit(
 
 /// Commits to one journal. The user then reads materialized views with these rows.
 pub(super) fn commit_rows(client: &Client, writer: &mut Writer, commit: &Commit) -> Result<()> {
-    *client.control.flushed_views.lock() = Some(BTreeSet::new());
-
     let outcome = client.control.wait(Box::pin(writer.commit(commit)));
 
-    // Even a commit that has failed may have taken effect.
     let tables = (commit.written.keys())
         .chain(commit.replaced.keys())
         .chain(commit.rewritten.keys());
-    let user = client.access.caller.principal();
-    let commits = &client.runner.user_commits;
-    commits.note_commit(user, tables.cloned().map(Changed::Table));
+    note_writes(client, tables.cloned());
 
     if matches!(outcome, Err(_) | Ok(Err(table::Error::InDoubt(_)))) {
         client.access.caller.report_interruption();
     }
-    Ok(outcome.map_err(|error| error.with_hint("The transaction may have taken effect."))??)
+    Ok(outcome.map_err(|error| error.with_hint(INTERRUPTION_HINT))??)
+}
+
+/// Does the same for the changes of one table that a group commits.
+pub(super) fn await_group(client: &Client, table: &TableId, member: GroupMember) -> Result<GroupVerdict> {
+    let outcome = client.control.wait(member.verdict());
+    note_writes(client, [table.clone()]);
+
+    if matches!(outcome, Err(_) | Ok(GroupVerdict::InDoubt(_))) {
+        client.access.caller.report_interruption();
+    }
+    outcome.map_err(|error| error.with_hint(INTERRUPTION_HINT))
+}
+
+/// Makes later reads of views wait for a commit. Even one that has failed may have taken effect.
+fn note_writes(client: &Client, tables: impl IntoIterator<Item = TableId>) {
+    *client.control.flushed_views.lock() = Some(BTreeSet::new());
+
+    let user = client.access.caller.principal();
+    let commits = &client.runner.user_commits;
+    commits.note_commit(user, tables.into_iter().map(Changed::Table));
 }
 
 pub(super) fn mixed_transaction() -> Error {

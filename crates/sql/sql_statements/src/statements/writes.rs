@@ -12,13 +12,16 @@
 //!    and epochs stop only at moments; `table::Follower` decides that for both, also after
 //!    compaction.
 //!
+//! A statement that is a transaction of its own, and uses only one table, shares its commit with the
+//! others that wait for the writer. `table::CommitGroup` has the rules.
+//!
 //! A file is too large for a `Draft`. `POST /load` keeps its rows in a `Spool` on disk, and a
 //! `table::Replacement` compares them with the rows that have the file's name. The catalog then
 //! gets any new columns, and the same writer commits the `Difference`.
 use super::{
     scope::{Client, Scope},
     session::ViewSession,
-    table_commit::{commit_rows, mixed_transaction},
+    table_commit::{await_group, commit_rows, mixed_transaction},
     view_deletion,
     webhook_deletion::{self, webhook_of},
 };
@@ -38,11 +41,18 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use table::{RowCodec, Writer};
+use table::{GroupVerdict, RowCodec, TopicIdentity};
 use web::Operation;
 
 /// For so long, a statement that is a transaction of its own runs again after a conflict.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// These errors end a statement at once, whatever rows it has read.
+const INTERRUPTIONS: [SqlState; 3] = [
+    SqlState::QUERY_CANCELED,
+    codes::ADMIN_SHUTDOWN,
+    codes::CONNECTION_FAILURE,
+];
 
 const INSERTS_ENABLED: &str = "ksql.insert.into.values.enabled";
 
@@ -87,6 +97,7 @@ impl ViewSession<'_> {
 /// It has the server's writer from before it reads, so only another server can cause a conflict.
 fn write_and_commit(client: &Client, request: &WriteRequest<'_, '_>) -> Result<WriteResult> {
     let began = Instant::now();
+    let mut may_share = true;
     loop {
         *client.control.tables.lock() = TableTransaction::default();
         let planned = PlannedWrite::new(client, &[], request)?;
@@ -99,16 +110,23 @@ fn write_and_commit(client: &Client, request: &WriteRequest<'_, '_>) -> Result<W
         }
 
         let topics = planned.target(&planned.writes[0]).0.table_topics();
-        let journal = &topics
+        let journal = topics
             .expect("only a transaction block has new tables")
-            .journal;
-        let mut writer = client.journal_writer(journal)?;
+            .journal
+            .clone();
+        let outcome = if may_share && planned.uses_one_table() {
+            planned.run_in_group(request, &journal)
+        } else {
+            planned.run_and_commit(request, &journal).map(Some)
+        };
 
-        match planned.run_and_commit(request, &mut writer) {
+        match outcome {
+            Ok(Some(result)) => return Ok(result),
+            Ok(None) => may_share = false,
             Err(error)
                 if error.code() == codes::SERIALIZATION_FAILURE
                     && began.elapsed() < RETRY_TIMEOUT => {}
-            outcome => return outcome,
+            Err(error) => return Err(error),
         }
     }
 }
@@ -204,18 +222,70 @@ impl<'a> PlannedWrite<'a> {
         Ok(())
     }
 
+    /// Any other relation would lack the changes that the table has from the group.
+    fn uses_one_table(&self) -> bool {
+        let [write] = &self.writes[..] else {
+            return false;
+        };
+        let own = write.table();
+        let is_own = |it: &Arc<Table>| it.schema == own.schema && it.name == own.name;
+        write.read_tables().iter().all(is_own)
+    }
+
+    /// Returns `None` if nothing of the statement was committed, and it must run again alone.
+    fn run_in_group(
+        self,
+        request: &WriteRequest<'_, '_>,
+        journal: &TopicIdentity,
+    ) -> Result<Option<WriteResult>> {
+        let client = self.scope.client;
+        let control = &client.control;
+        let (relation, table) = self.target(&self.writes[0]);
+        let schema = relation.schema.clone();
+        let table = table.clone();
+
+        let turn = control.wait(client.relations.tables.write_turn(journal, &table))??;
+        let earlier = turn.draft(&table);
+        let reads_group = earlier.is_some();
+        if let Some(draft) = earlier {
+            control.tables.lock().build_on(&table.id, schema, draft);
+        }
+
+        let result = self.run(request, 0);
+        let has_changes = control.tables.lock().step_count() > 0;
+        let is_interrupted = matches!(&result, Err(error) if INTERRUPTIONS.contains(&error.code()));
+        let verdict = if has_changes {
+            // From now on, nothing can take its changes back.
+            control.check()?;
+            let changed = control.tables.lock().draft(&table.id);
+            await_group(client, &table.id, turn.join(&table, changed))?
+        } else if reads_group && !is_interrupted {
+            let member = turn.join(&table, None);
+            control.wait(member.verdict())?.without_changes()
+        } else {
+            GroupVerdict::Respond
+        };
+
+        match verdict {
+            GroupVerdict::Respond => result.map(Some),
+            GroupVerdict::Fail(error) | GroupVerdict::InDoubt(error) => Err(error),
+            GroupVerdict::RunAlone => Ok(None),
+        }
+    }
+
     fn run_and_commit(
         self,
         request: &WriteRequest<'_, '_>,
-        writer: &mut Writer,
+        journal: &TopicIdentity,
     ) -> Result<WriteResult> {
         let client = self.scope.client;
+        let mut writer = client.journal_writer(journal)?;
         let engine = Arc::clone(self.scope.engine());
         let result = self.run(request, 0)?;
 
         let commits = client.control.tables.lock().commits(engine.objects())?;
         for commit in commits.values() {
-            commit_rows(client, writer, commit)?;
+            commit_rows(client, &mut writer, commit)?;
         }
         Ok(result)
     }

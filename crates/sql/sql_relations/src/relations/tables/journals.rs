@@ -1,5 +1,8 @@
 //! The readers and writers of a server, one of each for a journal.
-use super::held::HeldReader;
+use super::{
+    held::HeldReader,
+    shared_writer::{SharedWriter, WriteTurn},
+};
 use parking_lot::Mutex;
 use query::{Error, Result, SqlState};
 use sql_catalog::catalog::stored_table::StoredTable;
@@ -36,7 +39,7 @@ pub struct StoredTables {
 struct Journal {
     reader: Arc<AsyncMutex<Reader>>,
     held: Arc<HeldReader>,
-    writer: Arc<AsyncMutex<Writer>>,
+    writer: SharedWriter,
     foreign_commits: Arc<ForeignCommits>,
 }
 
@@ -103,7 +106,12 @@ impl StoredTables {
 
     /// Waits until no other session of this server writes a journal.
     pub async fn writer(&self, journal: &TopicIdentity) -> Result<OwnedMutexGuard<Writer>> {
-        Ok(self.journal(journal)?.writer.lock_owned().await)
+        self.journal(journal)?.writer.exclusive().await
+    }
+
+    /// Does the same for a statement that uses only this table, and can share its commit.
+    pub async fn write_turn(&self, journal: &TopicIdentity, table: &StoredTable) -> Result<WriteTurn> {
+        self.journal(journal)?.writer.turn(table).await
     }
 
     /// Returns what this server knows of the commits that other servers make to a journal.
@@ -126,7 +134,7 @@ impl StoredTables {
 
         let mut journals = self.journals.lock();
         journals
-            .retain(|topic, journal| used.contains(topic) || journal.writer.try_lock().is_err());
+            .retain(|topic, journal| used.contains(topic) || journal.writer.is_in_use());
         for mut reader in journals.values().filter_map(|it| it.reader.try_lock().ok()) {
             reader.retain(|id| ids.contains(id));
         }
@@ -150,7 +158,7 @@ impl StoredTables {
                 reader: Arc::new(writer.reader().into()),
                 held: Arc::new(HeldReader::new(cluster, topic)),
                 foreign_commits: writer.foreign_commits(),
-                writer: Arc::new(writer.into()),
+                writer: SharedWriter::new(writer),
             }
         });
         Ok(journal.clone())

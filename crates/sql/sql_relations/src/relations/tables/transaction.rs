@@ -62,6 +62,16 @@ impl TableTransaction {
         Some(self.written.get(table)?.draft.clone())
     }
 
+    /// Lets its only statement read and change a table with the uncommitted changes of others.
+    pub fn build_on(&mut self, table: &TableId, schema: String, draft: Draft) {
+        let written = WrittenTable {
+            schema,
+            is_new: false,
+            draft,
+        };
+        self.written.insert(table.clone(), written);
+    }
+
     /// Returns the schema in which it has written a table that others can see.
     pub fn written_schema(&self) -> Option<&str> {
         self.written
