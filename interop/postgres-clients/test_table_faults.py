@@ -3,10 +3,12 @@
 KAFKA names other brokers than Mainstem's. They need a short log.cleaner.backoff.ms.
 """
 
+import itertools
 import os
 import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import cache
 
 import psycopg
@@ -250,6 +252,70 @@ class Histories(Case):
             ways = [in_one_statement, in_a_transaction] * 20
             results = [pool.submit(way, server) for way in ways for server in servers()]
         self.assertEqual(sorted(it.result() for it in results), list(range(1, 81)))
+
+    def test_shared_commits_lose_and_repeat_no_write_through_kills(self) -> None:
+        run_on_all(
+            "CREATE TABLE entries (id int, n int CHECK (n > 0)); CREATE TABLE seats (id int PRIMARY KEY)"
+        )
+        acknowledged, refused, seats_won, seats_taken = [], [], [], []
+        is_done = threading.Event()
+
+        def write(server: SqlServer, key: int) -> None:
+            try:
+                # The second row of every third statement fails, which must take back the first.
+                server.query(f"INSERT INTO entries VALUES ({key}, 9), ({key}, {key % 3})")
+                acknowledged.append(key)
+            except psycopg.errors.CheckViolation:
+                refused.append(key)
+
+            # All clients want the same seats. The row that refuses one may not be committed yet.
+            seat = key // 8
+            try:
+                server.query(f"INSERT INTO seats VALUES ({seat})")
+                seats_won.append(seat)
+            except psycopg.errors.UniqueViolation:
+                seats_taken.append(seat)
+
+            if key % 3:
+                # No server may lack an acknowledged write.
+                count = f"SELECT count(*) FROM entries WHERE id = {key}"
+                self.assertEqual(servers()[1].query(count), [(2,)])
+
+        def keep_writing(client: int) -> None:
+            # The one client of the second server lets that fence the first.
+            server = servers()[1] if client == 0 else servers()[0]
+            for key in itertools.count(client, 8):
+                if is_done.wait(0.1 if client == 0 else 0.001):
+                    return
+                with suppress(psycopg.OperationalError):
+                    write(server, key)
+
+        def advance() -> None:
+            wanted = len(acknowledged) + 40
+            until(lambda: len(acknowledged) >= wanted)
+
+        with ThreadPoolExecutor(8) as pool:
+            clients = [pool.submit(keep_writing, client) for client in range(8)]
+            try:
+                for _ in range(3):
+                    advance()
+                    kill(servers()[0].process)
+                    servers()[0].start()
+                advance()
+            finally:
+                is_done.set()
+        for client in clients:
+            client.result()
+
+        self.assertEqual(len(seats_won), len(set(seats_won)))
+        self.assertTrue(refused and seats_taken)
+        for server in servers():
+            counts = dict(server.query("SELECT id, count(*) FROM entries GROUP BY id"))
+            self.assertEqual(set(counts.values()), {2})
+            self.assertLessEqual(set(acknowledged), set(counts))
+            self.assertEqual([key for key in counts if key % 3 == 0], [])
+            seats = {seat for (seat,) in server.query("TABLE seats")}
+            self.assertLessEqual({*seats_won, *seats_taken}, seats)
 
     def test_a_server_that_has_missed_a_tombstone_starts_again(self) -> None:
         first, second = servers()

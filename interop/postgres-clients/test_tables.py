@@ -1,6 +1,7 @@
 """Tables that statements write give PostgreSQL's results, at every entrance."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from datetime import date
 from decimal import Decimal
 from functools import cache
@@ -126,6 +127,61 @@ class LikePostgres(TableCase):
             " n numeric NOT NULL DEFAULT 5, at timestamptz DEFAULT now())"
         )
         self.assertEqual(ours().psql("\\d a"), postgres().psql("\\d a"))
+
+
+class RequestCounts(Case):
+    """The limits leave room for the server's own work, which goes on meanwhile."""
+
+    def setUp(self) -> None:
+        # The views and sources of other tests would add their requests.
+        self.server = Dev()
+        self.addCleanup(self.server.stop)
+        self.server.query("CREATE TABLE a (id int PRIMARY KEY, n int CHECK (n > 0))")
+        self.server.query("INSERT INTO a VALUES (0, 1)")
+        self.server.query("TABLE a")
+
+    def requests(self, *names: str) -> float:
+        metric = "kafka_network_requestmetrics_requests_total"
+        return sum(self.server.metric(f'{metric}{{request="{it}"') for it in names)
+
+    def test_a_read_by_key_sends_one_request(self) -> None:
+        def counts() -> tuple[float, float]:
+            fetches = 'kafka_server_brokertopicmetrics_totalfetchrequests_total{topic="a"'
+            return self.server.metric(fetches), self.requests("Metadata", "ListOffsets")
+
+        fetches, others = counts()
+        with self.server.connect() as connection:
+            for _ in range(300):
+                self.assertEqual(
+                    connection.execute("SELECT n FROM a WHERE id = 0").fetchone(), (1,)
+                )
+
+        later_fetches, later_others = counts()
+        self.assertGreater(others, 0)
+        self.assertLess(later_fetches - fetches, 400)
+        self.assertLess(later_others - others, 200)
+
+    def test_single_inserts_share_commits_and_are_not_read_back(self) -> None:
+        def insert(client: int) -> None:
+            with self.server.connect() as connection:
+                for key in range(1 + client, 321, 8):
+                    connection.execute(f"INSERT INTO a VALUES ({key}, 1)")
+                    if key % 5 == 0:
+                        refused = f"INSERT INTO a VALUES (-{key}, 1), ({key}, 1)"
+                        self.assertEqual(outcome(connection, refused), b"23505")
+
+        commits = self.requests("EndTxn")
+        connections = self.requests("ApiVersions")
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(insert, range(8)))
+        commits = self.requests("EndTxn") - commits
+        connections = self.requests("ApiVersions") - connections
+
+        self.assertEqual(self.server.query("TABLE a ORDER BY id"), [(it, 1) for it in range(321)])
+        self.assertGreater(commits, 0)
+        self.assertLess(commits, 240)
+        # Each fetch of the written rows would open a connection.
+        self.assertLess(connections, commits)
 
 
 class OwnRules(TableCase):

@@ -32,7 +32,8 @@ impl CommitGroup {
     /// Whether a statement about this table can join. Otherwise the group must be committed first.
     pub fn admits(&self, table: &TableId, versions: &Versions) -> bool {
         let described = self.commit.described.get(table);
-        described.is_none_or(|it| it == versions) && self.commit.written.values().all(Draft::is_small)
+        described.is_none_or(|it| it == versions)
+            && self.commit.written.values().all(Draft::is_small)
     }
 
     /// Returns a table with the changes of all members, if they have changed it.

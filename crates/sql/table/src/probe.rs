@@ -93,7 +93,9 @@ async fn latest_topic(log: &Log) -> Option<Arc<Topic>> {
         return Some(cached);
     }
 
-    let found = log.cluster.fresh_topic(&log.topic.name, OnUnknownTopic::Fail);
+    let found = log
+        .cluster
+        .fresh_topic(&log.topic.name, OnUnknownTopic::Fail);
     let topic = found.await.ok()?;
     (log_id::of(&topic) == log.topic.id).then_some(topic)
 }

@@ -54,7 +54,12 @@ struct TableCopy {
 
 impl TableCopy {
     /// Applies the records that were handed over, if they lie before `end`, and returns their offsets.
-    fn apply_own_rows(&mut self, codec: &RowCodec, packer: &Packer, end: i64) -> Result<Range<i64>> {
+    fn apply_own_rows(
+        &mut self,
+        codec: &RowCodec,
+        packer: &Packer,
+        end: i64,
+    ) -> Result<Range<i64>> {
         let own = self.own_rows.take();
         let Some(own) = own.filter(|it| it.start == self.position && it.end <= end) else {
             return Ok(0..0);
@@ -108,7 +113,11 @@ impl Reader {
         let mut epoch = self.listed_epoch;
         if probed_end.is_none() {
             // A topic may have lost them, which a fetch reveals.
-            for (_, copy) in self.copies.iter_mut().filter(|it| tables.contains_key(it.0)) {
+            for (_, copy) in self
+                .copies
+                .iter_mut()
+                .filter(|it| tables.contains_key(it.0))
+            {
                 copy.own_rows = None;
             }
             self.journal.check_identity().await?;

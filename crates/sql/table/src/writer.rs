@@ -4,7 +4,8 @@
 //! its producer and then read the journal knows the last moment. If another one writes after that,
 //! it has fenced this one, whose commit then fails.
 use crate::{
-    Commit, Error, Moment, Reader, Result, RowRecord, TableId, TableState, TopicIdentity, VERSION_HEADER,
+    Commit, Error, Moment, Reader, Result, RowRecord, TableId, TableState, TopicIdentity,
+    VERSION_HEADER,
     commit::JournalEntries,
     foreign_commits::ForeignCommits,
     journal::{MOMENT_AND_MARKER, MOMENT_KEY, to_json},
@@ -232,7 +233,12 @@ impl Writer {
             // A copy recognizes its last record also by the timestamp, so the reader must get that.
             let small_draft = commit.written.get(write.id).filter(|it| it.is_small());
             let timestamp = small_draft.map(|_| host::clock::now_ms());
-            let sending = send_rows(transaction, &state.topic.name, &mut write.records, timestamp);
+            let sending = send_rows(
+                transaction,
+                &state.topic.name,
+                &mut write.records,
+                timestamp,
+            );
             let Some(delivery) = sending.await? else {
                 continue;
             };

@@ -87,7 +87,11 @@ pub(super) fn commit_rows(client: &Client, writer: &mut Writer, commit: &Commit)
 }
 
 /// Does the same for the changes of one table that a group commits.
-pub(super) fn await_group(client: &Client, table: &TableId, member: GroupMember) -> Result<GroupVerdict> {
+pub(super) fn await_group(
+    client: &Client,
+    table: &TableId,
+    member: GroupMember,
+) -> Result<GroupVerdict> {
     let outcome = client.control.wait(member.verdict());
     note_writes(client, [table.clone()]);
 

@@ -6,7 +6,8 @@ use super::{
 use crate::{Error, Result, RowRecord, rows::sort_key};
 use bytes::Bytes;
 use sql_values::{
-    Condition, Constraint, Index, IndexColumn, IndexReader, KeyRange, Scan, ScanDirection, ScanRequest, Value,
+    Condition, Constraint, Index, IndexColumn, IndexReader, KeyRange, Scan, ScanDirection,
+    ScanRequest, Value,
 };
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -185,7 +185,9 @@ impl RowCodec {
         columns: &[usize],
         row: &mut [Value],
     ) -> Result<()> {
-        let found = columns.iter().filter_map(|it| self.position_in(packed, *it));
+        let found = columns
+            .iter()
+            .filter_map(|it| self.position_in(packed, *it));
         let mut positions = Vec::from_iter(found);
         positions.sort_unstable();
         positions.dedup();

@@ -110,7 +110,11 @@ impl StoredTables {
     }
 
     /// Does the same for a statement that uses only this table, and can share its commit.
-    pub async fn write_turn(&self, journal: &TopicIdentity, table: &StoredTable) -> Result<WriteTurn> {
+    pub async fn write_turn(
+        &self,
+        journal: &TopicIdentity,
+        table: &StoredTable,
+    ) -> Result<WriteTurn> {
         self.journal(journal)?.writer.turn(table).await
     }
 
@@ -133,8 +137,7 @@ impl StoredTables {
             BTreeSet::from_iter(tables().filter_map(|it| Some(&it.topics.as_ref()?.journal)));
 
         let mut journals = self.journals.lock();
-        journals
-            .retain(|topic, journal| used.contains(topic) || journal.writer.is_in_use());
+        journals.retain(|topic, journal| used.contains(topic) || journal.writer.is_in_use());
         for mut reader in journals.values().filter_map(|it| it.reader.try_lock().ok()) {
             reader.retain(|id| ids.contains(id));
         }

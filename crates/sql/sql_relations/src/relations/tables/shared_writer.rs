@@ -73,8 +73,11 @@ impl SharedWriter {
             writer
         });
         committing.await.map_err(|_| {
-            Error::new(SYSTEM_ERROR, "the commit of earlier statements was interrupted")
-                .with_hint("This one has changed nothing. Try again later.")
+            Error::new(
+                SYSTEM_ERROR,
+                "the commit of earlier statements was interrupted",
+            )
+            .with_hint("This one has changed nothing. Try again later.")
         })
     }
 

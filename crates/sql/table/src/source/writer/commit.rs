@@ -228,7 +228,8 @@ async fn send_pending(transaction: &Transaction<'_>, tables: &mut Tables) -> Res
     for table in tables.values_mut() {
         let count = table.pending.len() as u64;
         let mut rows = take(&mut table.pending).into_iter().map(Ok);
-        if let Some(last) = send_rows(transaction, &table.state.topic.name, &mut rows, None).await? {
+        if let Some(last) = send_rows(transaction, &table.state.topic.name, &mut rows, None).await?
+        {
             sent.push((&mut table.state, &mut table.checked_end, count, last));
         }
     }
