@@ -119,6 +119,28 @@ def test_tables_that_refuse_upserts_follow(move):
         move.assert_equal()
 
 
+def test_a_copy_that_would_lack_a_generated_column_is_refused(move):
+    columns = "id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED"
+    move.prepare(f"CREATE TABLE doubled ({columns}); INSERT INTO doubled VALUES (1)")
+    move.new.query("DROP TABLE doubled")
+    move.start()
+    assert "lack the generated column twice" in results(move.dev, move.name)["doubled"]
+
+    move.new.query(f"CREATE TABLE doubled ({columns})")
+    move.dev.query(f"REFRESH SINK {move.name}")
+    move.assert_equal()
+
+
+def test_an_excepted_generated_column_stays_out(move):
+    columns = "id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED"
+    schema = f"CREATE TABLE doubled ({columns}); INSERT INTO doubled VALUES (1)"
+    move.prepare(schema, ") EXCEPT COLUMNS (doubled.twice")
+    move.new.query("DROP TABLE doubled")
+    move.start()
+    assert results(move.dev, move.name) == {"doubled": "equal"}
+    assert move.new.query("TABLE doubled") == [(1,)]
+
+
 def test_a_rule_that_fires_refuses_upserts(move):
     move.prepare("""CREATE TABLE kept (id int PRIMARY KEY, n int); INSERT INTO kept VALUES (1, 1);
         CREATE RULE tell AS ON UPDATE TO kept DO ALSO NOTIFY kept""")

@@ -49,6 +49,8 @@ pub const WARNINGS: &str = "mainstem.table.warnings";
 pub const TRIGGERS: &str = "mainstem.table.triggers";
 /// What a new column does to a table that somebody else has created: `stop` or `add`.
 pub const NEW_COLUMNS: &str = "mainstem.table.new.columns";
+/// With it, a table stops if its copy would lack a column of the original.
+pub const REFUSES_MISSING_COLUMNS: &str = "mainstem.table.refuses.missing.columns";
 /// Whether the schemas of a source's database become one: `merge` or `keep`. With `keep`, a
 /// layout's name is that of [`name_in_schemas`].
 pub const SCHEMAS: &str = "mainstem.table.schemas";
@@ -245,6 +247,13 @@ pub trait TableTarget: Send {
         let _ = (table, batch);
         let error = crate::Error::new("this target takes no events");
         Box::pin(async { Err(AppendError::Target(error)) })
+    }
+
+    /// Whether the table that it has opened last can do without the values of a generated column of
+    /// the original.
+    fn can_do_without(&self, column: &str) -> bool {
+        let _ = column;
+        true
     }
 
     /// Returns what people should know about a table although it goes on.

@@ -118,6 +118,10 @@ pub struct TableState {
     /// Why it may differ from the table in the database.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// The columns that it has in the database, which its source can neither read nor was told to
+    /// leave out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_columns: Vec<String>,
     /// Whether its topic has committed rows of a moment that is yet to come.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_later_rows: bool,

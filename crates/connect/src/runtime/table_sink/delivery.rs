@@ -359,6 +359,15 @@ impl Delivery {
         let opened = target.open(&input.layout);
         let stored = Context::within(session.stall, "opening the table", opened).await?;
 
+        let mut missing = input.missing_columns.iter();
+        if let Some(name) = missing.find(|it| !target.can_do_without(it)) {
+            return Err(Error::new(format!(
+                "the copy would lack the generated column {name}, which PostgreSQL does not log; \
+                 create the target's table with that column, or leave it out of the source with \
+                 EXCEPT COLUMNS"
+            )));
+        }
+
         self.discard_staged();
         let mut backlog = match self.backlog.take().filter(|it| it.stored == stored) {
             Some(known) => known,

@@ -59,6 +59,8 @@ pub(super) struct Input {
     pub conversions: Conversions,
     /// It is set if the sink shares its table with others.
     pub chosen_key: Option<ChosenKey>,
+    /// As in [`TableState::missing_columns`].
+    pub missing_columns: Vec<String>,
     version: u32,
 }
 
@@ -77,7 +79,11 @@ impl Input {
     }
 
     pub(super) fn describes(&self, state: Option<&TableState>) -> bool {
-        state.is_none_or(|it| it.version == self.version && it.topic == self.log)
+        state.is_none_or(|it| {
+            it.version == self.version
+                && it.topic == self.log
+                && it.missing_columns == self.missing_columns
+        })
     }
 }
 
@@ -293,7 +299,11 @@ impl Inputs {
             former_names: self.former_names_in_target(relation),
         };
         let chosen_key = self.choose_key(&mut layout)?;
+        let state = self.known_state(relation);
         Ok(Input {
+            missing_columns: state
+                .map(|it| it.missing_columns.clone())
+                .unwrap_or_default(),
             chosen_key,
             name: relation.name.clone(),
             log: log.clone(),

@@ -24,6 +24,9 @@ pub(super) struct Shape {
     pub(super) error: Option<String>,
     /// What its copy lacks.
     pub(super) warning: Option<String>,
+    /// The names of its generated columns that the log lacks. They are not among `columns`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) unlogged_columns: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

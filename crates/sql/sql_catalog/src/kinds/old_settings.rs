@@ -19,8 +19,8 @@ use crate::options::invalid;
 use connect_api::{
     config_def::Settings,
     table_sink::{
-        DECIMALS, EVENT_TARGET, INTERVAL, NAMESPACE, NEW_COLUMNS, RECORDS, SCHEMAS,
-        SCHEMAS_BY_DEFAULT, TRIGGERS, ZERO_DATES,
+        DECIMALS, EVENT_TARGET, INTERVAL, NAMESPACE, NEW_COLUMNS, RECORDS, REFUSES_MISSING_COLUMNS,
+        SCHEMAS, SCHEMAS_BY_DEFAULT, TRIGGERS, ZERO_DATES,
     },
 };
 use query::{Result, definition::DatabaseSystem};
@@ -92,6 +92,7 @@ pub fn sink(system: &str, is_whole_schema: bool, stored: &Settings) -> Result<Co
             avoids_triggers,
             writes_numbers: false,
             appends_events: false,
+            refuses_missing_columns: stored.contains_key(REFUSES_MISSING_COLUMNS),
             schemas: jdbc.schemas.take_if(|_| has_default_schemas),
         };
     }

@@ -133,6 +133,11 @@ impl SourceTable {
         self.state.warning = warning;
     }
 
+    /// Sets [`TableState::missing_columns`] for the next moment.
+    pub fn set_missing_columns(&mut self, names: Vec<String>) {
+        self.state.missing_columns = names;
+    }
+
     /// Sets [`TableState::is_dropped`] for the next moment.
     pub fn set_dropped(&mut self, is_dropped: bool) {
         self.state.is_dropped = is_dropped;

@@ -188,7 +188,8 @@ fn shape(facts: Facts) -> Shape {
         .flatten()
         .partition(|it| it.is_generated);
     let position = |number: &i32| logged.iter().position(|it| it.number == *number);
-    let generated = Vec::from_iter(generated.into_iter().map(|it| it.name)).join(", ");
+    let unlogged_columns = Vec::from_iter(generated.into_iter().map(|it| it.name));
+    let generated = unlogged_columns.join(", ");
 
     let mut lacks = Vec::new();
     if facts.has_heirs {
@@ -203,6 +204,7 @@ fn shape(facts: Facts) -> Shape {
     Shape {
         warning: (!lacks.is_empty())
             .then(|| format!("{} lacks {}", facts.name, lacks.join(", and "))),
+        unlogged_columns,
         has_implicit_key: false,
         namespace: facts.namespace,
         name: facts.name,

@@ -100,6 +100,13 @@ impl TableChoice {
         RowFilter::new(condition, &description).map(Some)
     }
 
+    /// Returns the columns that a table lacks although the statement has not left them out.
+    pub(super) fn missing_columns(&self, shape: &Shape) -> Vec<String> {
+        let mut names = shape.unlogged_columns.clone();
+        names.retain(|it| self.columns.is_empty() && !self.except_columns.contains(it));
+        names
+    }
+
     /// Says which listed column a shape lacks, because one that is left out has taken its name.
     pub(super) fn warning(&self, shape: &Shape) -> Option<String> {
         let mut unnamed = shape.columns.iter().filter(|it| it.chosen_as.is_none());
@@ -135,10 +142,11 @@ impl TableChoice {
         // A column may be dropped later. But a new name that means nothing is a mistake.
         let known = earlier.names();
         let is_found = |name: &str| {
-            shape
-                .columns
-                .iter()
-                .any(|it| it.chosen_as.as_deref() == Some(name) || it.name == name)
+            let is_unlogged = shape.unlogged_columns.iter().any(|it| it == name);
+            let is_excepted = self.except_columns.iter().any(|it| it == name);
+            let mut columns = shape.columns.iter();
+            (is_unlogged && is_excepted)
+                || columns.any(|it| it.chosen_as.as_deref() == Some(name) || it.name == name)
         };
         if let Some(name) = self
             .names()
