@@ -28,7 +28,10 @@ mod syntax;
 pub mod write;
 
 pub use bind::{ViewCollations, view_collations, view_order, view_reads};
-pub use data::{Field, Interval, Json, Type, Value, Zone, json::encode as to_json_text};
+pub use data::{
+    Field, Interval, Json, Type, Value, Zone,
+    json::{Container, JsonBuilder, JsonKind, JsonView, encode as to_json_text},
+};
 pub use environment::{Catalog, Environment, Options, RECORD_PART, SpillSpace, View, ViewInput};
 pub use error::{Error, Result, SqlState};
 pub use functions::{is_built_in_function, reference};

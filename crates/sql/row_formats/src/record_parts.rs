@@ -139,7 +139,7 @@ pub fn time(record: &InputRecord) -> Value {
 /// Returns `rowheaders`.
 pub fn headers(headers: &streams::Headers) -> Value {
     let members = headers.iter().map(|(name, value)| {
-        let value = value.as_deref().map_or(query::Json::Null, json_string);
+        let value = value.as_deref().map_or_else(query::Json::null, json_string);
         (printable(name.as_bytes()), value)
     });
     Value::Jsonb(grouped_object(members))
@@ -155,15 +155,15 @@ pub fn grouped_object(members: impl IntoIterator<Item = (String, query::Json)>) 
     let entries = groups
         .into_iter()
         .map(|(name, mut values)| match values.len() {
-            1 => (name.into(), values.remove(0)),
-            _ => (name.into(), query::Json::Array(values.into())),
+            1 => (name, values.remove(0)),
+            _ => (name, query::Json::array(values)),
         });
-    query::Json::object(entries.collect())
+    query::Json::object(entries)
 }
 
 /// Returns any bytes as a string of `jsonb`. `rowvalue` is one if the value is no JSON.
 pub fn json_string(bytes: &[u8]) -> query::Json {
-    query::Json::String(printable(bytes).into())
+    query::Json::string(&printable(bytes))
 }
 
 /// Returns text as it is, and other bytes in the form of `bytea`.

@@ -120,23 +120,16 @@ fn from_container(value: Datum, kind: &SqlType) -> Value {
                     .collect(),
             );
         }
-        (Datum::Array(items), SqlType::Array(element)) => Json::Array(
-            items
-                .into_iter()
-                .map(|item| to_json(item, element))
-                .collect(),
-        ),
+        (Datum::Array(items), SqlType::Array(element)) => {
+            Json::array(items.into_iter().map(|item| to_json(item, element)))
+        }
         (Datum::Map(entries), SqlType::Map(key_kind, kind)) => {
-            let name = |key| {
-                Value::from_sql(key, key_kind)
-                    .to_text(Type::of(key_kind).0, &Zone::utc())
-                    .into()
-            };
+            let name =
+                |key| Value::from_sql(key, key_kind).to_text(Type::of(key_kind).0, &Zone::utc());
             Json::object(
                 entries
                     .into_iter()
-                    .map(|(key, value)| (name(key), to_json(value, kind)))
-                    .collect(),
+                    .map(|(key, value)| (name(key), to_json(value, kind))),
             )
         }
         (Datum::Struct(values), SqlType::Struct(fields)) => {
@@ -146,16 +139,14 @@ fn from_container(value: Datum, kind: &SqlType) -> Value {
                 let lower = name.to_ascii_lowercase();
                 let is_kept = name.contains(char::is_lowercase)
                     || fields.iter().any(|field| field.name == lower);
-                Arc::from(if is_kept { name } else { &lower })
+                if is_kept { name.to_owned() } else { lower }
             };
-            Json::object(
+            Json::structure(
                 values
                     .into_iter()
                     .zip(fields.iter())
-                    .map(|(value, field)| (name(&field.name), to_json(value, &field.kind)))
-                    .collect(),
+                    .map(|(value, field)| (name(&field.name), to_json(value, &field.kind))),
             )
-            .into_struct()
         }
         _ => return Value::Null,
     })
@@ -164,11 +155,11 @@ fn from_container(value: Datum, kind: &SqlType) -> Value {
 fn to_json(value: Datum, kind: &SqlType) -> Json {
     match Value::from_sql(value, kind) {
         Value::Jsonb(json) => json,
-        Value::Text(text) => Json::String(text.as_str().into()),
-        Value::Int(number) => Json::Number(Arc::new(number.into())),
+        Value::Text(text) => Json::string(&text),
+        Value::Int(number) => Json::number(&number.into()),
         value => {
             let text = json::encode(&value, Type::of(kind).0, &Zone::utc());
-            Json::parse(&text).unwrap_or_else(|_| Json::String(text.into()))
+            Json::parse(&text).unwrap_or_else(|_| Json::string(&text))
         }
     }
 }

@@ -88,7 +88,7 @@ impl Execution {
     /// Evaluates one of the program's constants, and keeps its value for the rest of the execution.
     pub(super) fn constant(&mut self, index: usize) -> Result<Value> {
         let program = Arc::clone(&self.program);
-        let value = self.evaluate(&program.constants[index])?;
+        let value = self.evaluate(&program.constants[index])?.into_compact();
         self.constant_memory.grow(value.heap_bytes())?;
         Ok(self.constants[index].insert(value).clone())
     }

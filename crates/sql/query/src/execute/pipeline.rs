@@ -41,7 +41,7 @@ impl Execution {
             // Only one row is held at a time, so the reservation is that of the largest.
             let mut bytes = 0;
             for (slot, expr) in plan.slots.iter().zip(&plan.exprs) {
-                run.slots[*slot] = run.evaluate(expr)?;
+                run.slots[*slot] = run.evaluate(expr)?.into_compact();
                 bytes += run.slots[*slot].heap_bytes();
                 memory.grow_to(bytes)?;
             }

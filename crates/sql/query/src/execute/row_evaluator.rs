@@ -32,6 +32,7 @@ impl RowEvaluator {
     /// Returns the value of one expression.
     pub fn value(&mut self, expression: &Expression, row: &mut Vec<Value>) -> Result<Value> {
         self.with_row(row, |run| run.evaluate(&expression.0))
+            .map(Value::into_compact)
     }
 
     /// Returns the value of each expression.
@@ -54,7 +55,7 @@ impl RowEvaluator {
     ) -> Result<()> {
         self.with_row(row, |run| {
             for Expression(expr) in expressions {
-                values.push(run.evaluate(expr)?);
+                values.push(run.evaluate(expr)?.into_compact());
             }
             Ok(())
         })
@@ -128,7 +129,7 @@ impl RowEvaluator {
     }
 
     pub(crate) fn constant(&mut self, expr: &Expr) -> Result<Value> {
-        self.0.evaluate(expr)
+        self.0.evaluate(expr).map(Value::into_compact)
     }
 
     fn with_row<T>(

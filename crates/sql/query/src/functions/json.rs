@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Json, Result, Value,
-    data::json::{JsonKind, members},
+    data::json::{JsonKind, JsonView, members},
     error::fail,
 };
 
@@ -83,8 +83,11 @@ fn type_name(document: &Value) -> &'static str {
 pub(super) fn as_text(document: Value) -> Result<Value> {
     Ok(match (kind_of(&document), document) {
         (JsonKind::Null, _) => Value::Null,
-        (_, Value::Jsonb(Json::String(text))) => Value::text(&text),
-        (_, Value::Jsonb(json)) => json.to_string().into(),
+        (_, Value::Jsonb(json)) => match json.view() {
+            JsonView::String(text) => Value::text(text),
+            JsonView::Number(number) => Value::text(number.digits()),
+            _ => json.to_string().into(),
+        },
         (JsonKind::String, text) => as_text(Value::Jsonb(Json::parse(text.as_str())?))?,
         (_, text) => text,
     })
@@ -103,11 +106,24 @@ pub(super) fn position(index: i64, length: usize) -> Option<usize> {
 }
 
 /// The elements of an array. Anything else counts as an array of itself.
-pub(super) fn as_items(json: &Json) -> &[Json] {
-    if let Json::Array(items) = json {
-        items
-    } else {
-        std::slice::from_ref(json)
+pub(super) fn as_items(json: &Json) -> impl Iterator<Item = Json> {
+    let itself = (json.kind() != JsonKind::Array).then(|| json.clone());
+    json.items().chain(itself)
+}
+
+/// Returns the number of [`as_items`].
+pub(super) fn item_count(json: &Json) -> usize {
+    match json.kind() {
+        JsonKind::Array => json.member_count(),
+        _ => 1,
+    }
+}
+
+/// Returns one of [`as_items`], in constant time.
+pub(super) fn item_at(json: &Json, position: usize) -> Option<Json> {
+    match json.kind() {
+        JsonKind::Array => json.item(position),
+        _ => (position == 0).then(|| json.clone()),
     }
 }
 
@@ -115,9 +131,10 @@ pub(super) fn as_items(json: &Json) -> &[Json] {
 pub(super) fn member(document: &Value, key: &Value) -> Result<Value> {
     let found = match (document, key, kind_of(document)) {
         (_, Value::Int(_), JsonKind::Object) => None,
-        (Value::Jsonb(json), Value::Text(key), _) => json.get(key).cloned().map(Value::Jsonb),
-        (Value::Jsonb(json), Value::Int(index), _) => position(*index, as_items(json).len())
-            .map(|index| Value::Jsonb(as_items(json)[index].clone())),
+        (Value::Jsonb(json), Value::Text(key), _) => json.get(key).map(Value::Jsonb),
+        (Value::Jsonb(json), Value::Int(index), _) => position(*index, item_count(json))
+            .and_then(|index| item_at(json, index))
+            .map(Value::Jsonb),
         // Of duplicate keys the last one counts.
         (Value::Text(text), Value::Text(key), JsonKind::Object) => members(text)?
             .iter()
@@ -168,6 +185,10 @@ fn extract_path_text(document: &Value, path: Variadic<'_>) -> Result<Value> {
 }
 
 fn array_length(call: &Call<'_>, array: &Value) -> Result<usize> {
+    if array.as_json().kind() == JsonKind::Array {
+        return Ok(array.as_json().member_count());
+    }
+
     let rows = map_members(call, array, JsonKind::Array, |_, _| Ok(Value::Null))?;
     Ok(rows.items().len())
 }
@@ -223,11 +244,7 @@ pub(super) fn map_members(
         return call.session.collect(&mut rows);
     };
 
-    let members = json
-        .items()
-        .iter()
-        .map(|item| ("", item))
-        .chain(json.entries().iter().map(|(key, value)| (&**key, value)));
+    let members = json.items().map(|item| ("", item)).chain(json.entries());
     call.session
-        .collect(&mut members.map(|(key, value)| row(key, Value::Jsonb(value.clone()))))
+        .collect(&mut members.map(|(key, value)| row(key, Value::Jsonb(value))))
 }

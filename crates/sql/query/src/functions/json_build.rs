@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Json, Result, Type, Value,
-    data::json::{encode, members, quote},
+    data::json::{Container, JsonBuilder, JsonView, encode, members, quote},
     error::fail,
 };
 
@@ -50,7 +50,7 @@ pub(super) fn array_of(
     container_separator: &str,
 ) -> Result<Value> {
     if call.result_kind() == Type::Jsonb {
-        return checked_document(call, Json::Array(to_documents(call, items)?.into()));
+        return checked_document(call, Json::array(to_documents(call, items)?));
     }
 
     let mut out = String::from('[');
@@ -77,14 +77,14 @@ pub(super) fn object_of(call: &Call<'_>, arguments: Variadic<'_>, margin: &str) 
     if call.result_kind() == Type::Jsonb {
         let documents = to_documents(call, arguments)?;
         let entries = key_indexes.map(|index| {
-            let key = match &documents[index] {
-                Json::String(name) => name.clone(),
+            let key = match documents[index].view() {
+                JsonView::String(name) => name.to_owned(),
                 // The text of the argument is used, so that a float keeps its exponent.
-                _ => to_text(call, arguments.at(index)).into(),
+                _ => to_text(call, arguments.at(index)),
             };
-            (key, documents[index + 1].clone())
+            (key, &documents[index + 1])
         });
-        return checked_document(call, Json::object(entries.collect()));
+        return checked_document(call, Json::object(entries));
     }
 
     let mut entries = key_indexes.map(|index| {
@@ -152,33 +152,44 @@ fn to_documents(call: &Call<'_>, arguments: Variadic<'_>) -> Result<Vec<Json>> {
     Ok(all)
 }
 
-/// Converts a value to `jsonb`. Containers do not go through their text, in which a struct would
-/// become a plain object.
 fn to_document(call: &Call<'_>, value: &Value, kind: Type) -> Result<Json> {
+    if let Value::Array(_) | Value::Record(_) = value {
+        let mut builder = JsonBuilder::default();
+        add_value(call, value, kind, &mut builder)?;
+        return Ok(builder.finish());
+    }
+
     call.session.step()?;
-    Ok(match value {
-        Value::Jsonb(json) => json.clone(),
+    match value {
+        Value::Jsonb(json) => Ok(json.clone()),
+        _ => Json::parse(&encode(value, kind, call.zone())),
+    }
+}
+
+/// Containers do not go through their text, in which a struct would become a plain object.
+fn add_value(call: &Call<'_>, value: &Value, kind: Type, builder: &mut JsonBuilder) -> Result<()> {
+    match value {
         Value::Array(items) => {
+            call.session.step()?;
             let element = kind.element().unwrap_or(Type::Text);
-            Json::Array(
-                items
-                    .iter()
-                    .map(|item| to_document(call, item, element))
-                    .collect::<Result<_>>()?,
-            )
+            let open = builder.open();
+            for item in items.iter() {
+                add_value(call, item, element, builder)?;
+            }
+            builder.close(open, Container::Array);
         }
         Value::Record(fields) => {
-            let mut entries = Vec::new();
+            call.session.step()?;
+            let open = builder.open();
             for field in fields.iter() {
-                entries.push((
-                    field.name.clone(),
-                    to_document(call, &field.value, field.kind)?,
-                ));
+                builder.key(&field.name);
+                add_value(call, &field.value, field.kind, builder)?;
             }
-            Json::object(entries)
+            builder.close(open, Container::Object);
         }
-        _ => Json::parse(&encode(value, kind, call.zone()))?,
-    })
+        _ => builder.document(&to_document(call, value, kind)?),
+    }
+    Ok(())
 }
 
 /// Removes the null members of all objects in the text of a `json`.

@@ -6,7 +6,11 @@ use super::{
     json_build::checked_document,
     json_search::is_string,
 };
-use crate::{Json, Result, Value, data::json::quote, error::fail};
+use crate::{
+    Json, Result, Value,
+    data::json::{JsonKind, quote},
+    error::fail,
+};
 
 pub(super) const FUNCTIONS: Entries = &[
     ("||(jsonb, jsonb) jsonb", strict!(concatenate)),
@@ -47,30 +51,29 @@ fn require_container(json: &Json) -> Result<()> {
 }
 
 fn concatenate(call: &Call<'_>, left: &Json, right: &Json) -> Result<Json> {
-    if let (Json::Object { .. }, Json::Object { .. }) = (left, right) {
+    if left.kind() == JsonKind::Object && right.kind() == JsonKind::Object {
         return merge(call, left, right);
     }
 
-    let items = [as_items(left), as_items(right)].concat();
-    Ok(Json::Array(items.into()))
+    Ok(Json::array(as_items(left).chain(as_items(right))))
 }
 
 /// Merges two objects. A key on the right replaces the same key on the left. If either side is a
 /// struct, keys are compared without regard to case.
 fn merge(call: &Call<'_>, left: &Json, right: &Json) -> Result<Json> {
     if !left.is_struct() && !right.is_struct() {
-        return Ok(Json::object([left.entries(), right.entries()].concat()));
+        return Ok(Json::object(left.entries().chain(right.entries())));
     }
 
-    let mut entries = right.entries().to_vec();
-    for entry in left.entries() {
-        call.session.steps(right.entries().len())?;
-        if !right
-            .entries()
+    let mut entries = Vec::from_iter(right.entries());
+    let right_count = entries.len();
+    for (key, value) in left.entries() {
+        call.session.steps(right_count)?;
+        let is_replaced = entries[..right_count]
             .iter()
-            .any(|(key, _)| key.eq_ignore_ascii_case(&entry.0))
-        {
-            entries.push(entry.clone());
+            .any(|(other, _)| other.eq_ignore_ascii_case(key));
+        if !is_replaced {
+            entries.push((key, value));
         }
     }
 
@@ -86,28 +89,29 @@ fn remove_key(call: &Call<'_>, json: &Json, key: &Value) -> Result<Json> {
 fn remove_keys(call: &Call<'_>, json: &Json, keys: &[Value]) -> Result<Json> {
     require_container(json)?;
 
-    let mut items = json.items().to_vec();
-    let mut entries = json.entries().to_vec();
+    let mut items = Vec::from_iter(json.items());
+    let mut entries = Vec::from_iter(json.entries());
     for key in keys.iter().filter(|key| !key.is_null()).map(Value::as_str) {
         call.session.steps(items.len() + entries.len())?;
         items.retain(|item| !is_string(item, key));
-        entries.retain(|(name, _)| Some(&**name) != stored_key(json, key));
+        let removed = stored_key(json, key);
+        entries.retain(|(name, _)| Some(*name) != removed);
     }
 
-    match json {
-        Json::Array(_) => Ok(Json::Array(items.into())),
+    match json.kind() {
+        JsonKind::Array => Ok(Json::array(items)),
         _ => Ok(json.with_entries(entries)),
     }
 }
 
 /// Returns a key as the object spells it, which in a struct can be in another case.
 fn stored_key<'a>(object: &'a Json, key: &str) -> Option<&'a str> {
-    object.entry(key).map(|(name, _)| &**name)
+    object.entry(key).map(|(name, _)| name)
 }
 
 fn remove_index(json: &Json, index: i64) -> Result<Json> {
     require_container(json)?;
-    if !matches!(json, Json::Array(_)) {
+    if json.kind() != JsonKind::Array {
         fail!(
             INVALID_PARAMETER_VALUE,
             "cannot delete from object using integer index"
@@ -173,15 +177,15 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
         fail!(NULL_VALUE_NOT_ALLOWED, "a path element is null")
     };
 
-    Ok(match json {
-        Json::Object { entries, .. } => {
-            let mut entries = entries.to_vec();
-            entries.retain(|(name, _)| Some(&**name) != stored_key(json, key));
-            entries.extend(changed(json.get(key))?.map(|value| (key.as_str().into(), value)));
-            json.with_entries(entries)
+    Ok(match json.kind() {
+        JsonKind::Object => {
+            let replaced = stored_key(json, key);
+            let kept = json.entries().filter(|(name, _)| Some(*name) != replaced);
+            let new = changed(json.get(key).as_ref())?;
+            json.with_entries(kept.chain(new.map(|value| (key.as_str(), value))))
         }
-        Json::Array(items)
-            if !items.is_empty()
+        JsonKind::Array
+            if json.member_count() > 0
                 || matches!(change, Change::ReplaceOrAdd(_) | Change::Insert { .. }) =>
         {
             let Ok(index) = key.parse() else {
@@ -190,6 +194,8 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
                     "the path element \"{key}\" is not an integer"
                 )
             };
+
+            let items = Vec::from_iter(json.items());
 
             // An index outside the array adds an element at the nearer end.
             let replaced = match position(index, items.len()) {
@@ -205,23 +211,18 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
             let after = &items[replaced.end..];
             let new = changed(items[replaced].first())?;
 
-            Json::Array([before, new.as_slice(), after].concat().into())
+            Json::array(before.iter().chain(&new).chain(after))
         }
         _ => json.clone(),
     })
 }
 
 fn strip_nulls(json: &Json) -> Json {
-    match json {
-        Json::Array(items) => Json::Array(items.iter().map(strip_nulls).collect()),
-        Json::Object { entries, .. } => {
-            let kept = entries
-                .iter()
-                .filter(|entry| !matches!(entry.1, Json::Null));
-            json.with_entries(
-                kept.map(|(key, value)| (key.clone(), strip_nulls(value)))
-                    .collect(),
-            )
+    match json.kind() {
+        JsonKind::Array => Json::array(json.items().map(|item| strip_nulls(&item))),
+        JsonKind::Object => {
+            let kept = json.entries().filter(|(_, value)| !value.is_null());
+            json.with_entries(kept.map(|(key, value)| (key, strip_nulls(&value))))
         }
         _ => json.clone(),
     }
@@ -233,22 +234,21 @@ fn pretty(call: &Call<'_>, json: &Json) -> Result<String> {
 
 /// Writes each member on a line of its own. `new_line` includes the indentation of `json` itself.
 fn indented(call: &Call<'_>, json: &Json, new_line: &str) -> Result<String> {
-    let (mut out, close) = match json {
-        Json::Array(_) => (String::from('['), "]"),
-        Json::Object { .. } => (String::from('{'), "}"),
+    let (mut out, close) = match json.kind() {
+        JsonKind::Array => (String::from('['), "]"),
+        JsonKind::Object => (String::from('{'), "}"),
         _ => return Ok(json.to_string()),
     };
 
-    let items = json.items().iter().map(|item| (String::new(), item));
+    let items = json.items().map(|item| (String::new(), item));
     let inner = format!("{new_line}    ");
     let entries = json
         .entries()
-        .iter()
         .map(|(key, value)| (quote(key) + ": ", value));
 
     for (index, (label, value)) in items.chain(entries).enumerate() {
         let comma = if index > 0 { "," } else { "" };
-        let value = indented(call, value, &inner)?;
+        let value = indented(call, &value, &inner)?;
         call.append(&mut out, &[comma, &inner, &label, &value].concat())?;
     }
     Ok(out + new_line + close)

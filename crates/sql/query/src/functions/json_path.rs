@@ -10,7 +10,7 @@ mod predicates;
 mod tree;
 
 use super::{Call, Entries, adapter::strict, json_build::checked_document};
-use crate::{Json, Result, Value, error::fail};
+use crate::{Json, JsonKind, JsonView, Result, Value, error::fail};
 use evaluation::{Scope, Stop};
 use tree::Path;
 
@@ -45,8 +45,8 @@ fn exists(call: &Call<'_>) -> Result<Option<bool>> {
 fn is_match(call: &Call<'_>) -> Result<Option<bool>> {
     let search = Search::new(call)?;
     match search.items()?.as_slice() {
-        [Json::Bool(truth)] => Ok(Some(*truth)),
-        [Json::Null] => Ok(None),
+        [only] if let JsonView::Bool(truth) = only.view() => Ok(Some(truth)),
+        [only] if only.is_null() => Ok(None),
         _ if search.is_silent => Ok(None),
         _ => fail!(
             SINGLETON_JSON_ITEM_REQUIRED,
@@ -62,7 +62,15 @@ fn query(call: &Call<'_>) -> Result<Value> {
 }
 
 fn query_array(call: &Call<'_>) -> Result<Value> {
-    checked_document(call, Json::Array(Search::new(call)?.items()?.into()))
+    let items = Search::new(call)?.items()?;
+
+    // The items share one document, and the array will have a copy of each.
+    let mut bytes = 0;
+    for item in &items {
+        bytes += item.heap_bytes();
+        call.session.memory.check(bytes)?;
+    }
+    checked_document(call, Json::array(items))
 }
 
 fn query_first(call: &Call<'_>) -> Result<Option<Json>> {
@@ -81,8 +89,8 @@ impl<'a> Search<'a> {
     fn new(call: &'a Call<'a>) -> Result<Self> {
         let path = parser::parse(call[1].as_str())?;
         let variables = match call.get(2).map(Value::as_json) {
-            None => Json::object(Vec::new()),
-            Some(object @ Json::Object { .. }) => object.clone(),
+            None => Json::object(Vec::<(&str, Json)>::new()),
+            Some(object) if object.kind() == JsonKind::Object => object.clone(),
             Some(_) => fail!(
                 INVALID_PARAMETER_VALUE,
                 "\"vars\" argument is not an object"

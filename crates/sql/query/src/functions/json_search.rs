@@ -1,7 +1,7 @@
 //! Tests whether a `jsonb` contains another one, or has certain keys.
 use super::{Call, Entries, adapter::strict, json::as_items};
-use crate::{Json, Result, Value};
-use std::slice::from_ref;
+use crate::{Json, JsonKind, JsonView, Result, Value};
+use std::iter;
 
 pub(super) const FUNCTIONS: Entries = &[
     ("@> jsonb_contains(jsonb, jsonb) bool", strict!(contains)),
@@ -13,23 +13,25 @@ pub(super) const FUNCTIONS: Entries = &[
 
 fn contains(call: &Call<'_>, whole: &Json, part: &Json) -> Result<bool> {
     // Only at the top level does an array contain a bare scalar.
-    let candidates = if part.is_scalar() {
-        as_items(whole)
-    } else {
-        from_ref(whole)
-    };
-    any_contains(call, candidates, part)
+    if part.is_scalar() && whole.kind() == JsonKind::Array {
+        return any_contains(call, whole.items(), part);
+    }
+    any_contains(call, iter::once(whole.clone()), part)
 }
 
 fn is_contained_by(call: &Call<'_>, part: &Json, whole: &Json) -> Result<bool> {
     contains(call, whole, part)
 }
 
-fn any_contains(call: &Call<'_>, candidates: &[Json], part: &Json) -> Result<bool> {
+fn any_contains(
+    call: &Call<'_>,
+    candidates: impl ExactSizeIterator<Item = Json>,
+    part: &Json,
+) -> Result<bool> {
     call.session.steps(candidates.len())?;
 
     for whole in candidates {
-        if whole.kind() == part.kind() && contains_same_kind(call, whole, part)? {
+        if whole.kind() == part.kind() && contains_same_kind(call, &whole, part)? {
             return Ok(true);
         }
     }
@@ -43,14 +45,14 @@ fn contains_same_kind(call: &Call<'_>, whole: &Json, part: &Json) -> Result<bool
     }
 
     for item in part.items() {
-        if !any_contains(call, whole.items(), item)? {
+        if !any_contains(call, whole.items(), &item)? {
             return Ok(false);
         }
     }
 
     for (key, value) in part.entries() {
-        let candidates = whole.get(key).map(from_ref).unwrap_or_default();
-        if !any_contains(call, candidates, value)? {
+        let candidates = whole.get(key).into_iter();
+        if !any_contains(call, candidates, &value)? {
             return Ok(false);
         }
     }
@@ -59,12 +61,12 @@ fn contains_same_kind(call: &Call<'_>, whole: &Json, part: &Json) -> Result<bool
 
 /// Whether a text is a key of an object, a string in an array, or the document itself.
 fn has_key(document: &Json, key: &str) -> bool {
-    document.get(key).is_some() || as_items(document).iter().any(|item| is_string(item, key))
+    document.get(key).is_some() || as_items(document).any(|item| is_string(&item, key))
 }
 
 fn has_any_key(call: &Call<'_>, document: &Json, keys: &[Value]) -> Result<bool> {
     for key in keys.iter().filter(|key| !key.is_null()) {
-        call.session.steps(member_count(document))?;
+        call.session.steps(document.member_count())?;
         if has_key(document, key.as_str()) {
             return Ok(true);
         }
@@ -74,7 +76,7 @@ fn has_any_key(call: &Call<'_>, document: &Json, keys: &[Value]) -> Result<bool>
 
 fn has_all_keys(call: &Call<'_>, document: &Json, keys: &[Value]) -> Result<bool> {
     for key in keys.iter().filter(|key| !key.is_null()) {
-        call.session.steps(member_count(document))?;
+        call.session.steps(document.member_count())?;
         if !has_key(document, key.as_str()) {
             return Ok(false);
         }
@@ -82,10 +84,6 @@ fn has_all_keys(call: &Call<'_>, document: &Json, keys: &[Value]) -> Result<bool
     Ok(true)
 }
 
-fn member_count(document: &Json) -> usize {
-    document.items().len() + document.entries().len()
-}
-
 pub(super) fn is_string(json: &Json, wanted: &str) -> bool {
-    matches!(json, Json::String(text) if **text == *wanted)
+    matches!(json.view(), JsonView::String(text) if text == wanted)
 }

@@ -101,7 +101,7 @@ impl Session {
             bytes += 2 * size_of::<Value>() + value.heap_bytes();
             self.memory.check(bytes)?;
             self.step()?;
-            items.push(value);
+            items.push(value.into_compact());
         }
         Ok(Value::array(items))
     }

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::source::reader_schema::{ReaderContent, ReaderField, with_structs};
 use promotion::{Expected, Promotion};
-use query::{Json, Result, Type, Value, Zone};
+use query::{Container, Json, JsonBuilder, Result, Type, Value, Zone};
 use schema::{
     avro::{ALIASES, LOGICAL_TYPE},
     data::{Decimal, Fields, Kind, Logical, Schema, Value as Datum, names},
@@ -65,8 +65,6 @@ enum Unit {
 pub(super) struct RecordShape {
     /// The written fields in their order, and then those that have only a default.
     members: Vec<(Arc<str>, Member)>,
-    /// The indexes of the members in the order of `jsonb`.
-    sorted: Vec<usize>,
     reading: Reading,
 }
 
@@ -172,37 +170,46 @@ impl Shape {
 
     /// Returns the `jsonb` of what [`Self::write`] gives, or `None` if there is none.
     pub(super) fn json(&self, value: &Datum) -> Option<Json> {
-        let without_zero = |text: &str| (!text.contains('\0')).then(|| Arc::from(text));
-        Some(match (self, value) {
+        let mut builder = JsonBuilder::default();
+        self.add_json(value, &mut builder)?;
+        Some(builder.finish())
+    }
+
+    fn add_json(&self, value: &Datum, builder: &mut JsonBuilder) -> Option<()> {
+        match (self, value) {
             (Self::Promoted(promotion), _) => {
                 let (shape, value) = promotion.apply(value);
-                shape.json(&value)?
+                shape.add_json(&value, builder)?;
             }
-            (_, Datum::Null) => Json::Null,
-            (_, Datum::Boolean(truth)) => Json::Bool(*truth),
-            (_, Datum::String(text)) => Json::String(without_zero(text)?),
+            (_, Datum::Null) => builder.null(),
+            (_, Datum::Boolean(truth)) => builder.boolean(*truth),
+            (_, Datum::String(text)) => builder.string(without_zero(text)?),
             (Self::Scalar, _) if let Some(number) = value.as_i64() => {
-                Json::Number(Arc::new(number.into()))
+                builder.number(&number.into());
             }
-            (Self::Record(record), Datum::Struct(values)) => record.json(values)?,
-            (Self::List(shape), Datum::Array(items)) => Json::Array(
-                items
-                    .iter()
-                    .map(|it| shape.json(it))
-                    .collect::<Option<_>>()?,
-            ),
+            (Self::Record(record), Datum::Struct(values)) => record.add_json(values, builder)?,
+            (Self::List(shape), Datum::Array(items)) => {
+                let open = builder.open();
+                for item in items.iter() {
+                    shape.add_json(item, builder)?;
+                }
+                builder.close(open, Container::Array);
+            }
             (Self::Map(values), Datum::Map(entries)) => {
-                let entry = |(key, value): &(Datum, Datum)| {
-                    Some((without_zero(key.as_str()?)?, values.json(value)?))
-                };
-                Json::object(entries.iter().map(entry).collect::<Option<_>>()?)
+                let open = builder.open();
+                for (key, value) in entries.iter() {
+                    builder.key(without_zero(key.as_str()?)?);
+                    values.add_json(value, builder)?;
+                }
+                builder.close(open, Container::Object);
             }
             _ => {
                 let mut text = String::new();
                 self.write(&mut text, value).ok()?;
-                Json::parse(&text).ok()?
+                builder.document(&Json::parse(&text).ok()?);
             }
-        })
+        }
+        Some(())
     }
 
     /// Whether its `jsonb` misleads without a reader's schema: a timestamp lacks its zone, or a key
@@ -253,32 +260,25 @@ impl RecordShape {
             }
         }
 
-        Self::of_members(members, reading)
+        Self { members, reading }
     }
 
     /// Returns a union of which one branch is written.
     fn of_branch(name: &str, shape: Shape, branches: &[ReaderField]) -> Self {
         let mut members = vec![(name.into(), Member::Written(shape))];
         for other in branches.iter().filter(|it| it.name != name) {
-            members.push((other.name.as_str().into(), Member::Default(Json::Null)));
+            members.push((other.name.as_str().into(), Member::Default(Json::null())));
         }
-        Self::of_members(members, Reading::Resolved)
+        Self {
+            members,
+            reading: Reading::Resolved,
+        }
     }
 
     fn first_written(&self) -> Option<&Shape> {
         match self.members.first()? {
             (_, Member::Written(shape)) => Some(shape),
             (_, Member::Default(_)) => None,
-        }
-    }
-
-    fn of_members(members: Vec<(Arc<str>, Member)>, reading: Reading) -> Self {
-        let mut sorted = Vec::from_iter(0..members.len());
-        sorted.sort_by_key(|index| (members[*index].0.len(), &members[*index].0));
-        Self {
-            members,
-            sorted,
-            reading,
         }
     }
 
@@ -295,19 +295,22 @@ impl RecordShape {
         Ok(())
     }
 
-    fn json(&self, values: &[Datum]) -> Option<Json> {
-        let entry = |index: &usize| {
-            let (key, member) = &self.members[*index];
-            let value = match member {
-                Member::Written(shape) => shape.json(&values[*index])?,
-                Member::Default(json) => json.clone(),
-            };
-            Some((Arc::clone(key), value))
+    fn add_json(&self, values: &[Datum], builder: &mut JsonBuilder) -> Option<()> {
+        let container = match self.reading {
+            Reading::AsWritten => Container::Object,
+            Reading::Resolved => Container::Struct,
         };
-        Some(Json::Object {
-            entries: self.sorted.iter().map(entry).collect::<Option<_>>()?,
-            is_struct: self.reading == Reading::Resolved,
-        })
+
+        let open = builder.open();
+        for (index, (key, member)) in self.members.iter().enumerate() {
+            builder.key(key);
+            match member {
+                Member::Written(shape) => shape.add_json(&values[index], builder)?,
+                Member::Default(json) => builder.document(json),
+            }
+        }
+        builder.close(open, container);
+        Some(())
     }
 }
 
@@ -438,4 +441,9 @@ fn variable_decimal(parts: &[Datum]) -> Option<Decimal> {
         return None;
     };
     decimal(digits.as_bytes()?, *scale)
+}
+
+/// `jsonb` cannot hold a zero byte.
+fn without_zero(text: &str) -> Option<&str> {
+    (!text.contains('\0')).then_some(text)
 }

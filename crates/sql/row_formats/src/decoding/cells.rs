@@ -54,7 +54,7 @@ impl RecordFields for JsonFields<'_, '_> {
                 Value::Jsonb(with_structs(json, Some(content)))
             }
             Value::Jsonb(json) if cells.warns_of_capitals => {
-                if json.entries().iter().any(|(key, _)| is_in_capitals(key)) {
+                if json.entries().any(|(key, _)| is_in_capitals(key)) {
                     cells.findings.note_unresolved(&cells.columns[column].name);
                 }
                 value

@@ -2,7 +2,7 @@
 use super::decimals::decimal;
 use crate::source::reader_schema::{ReaderContent, ReaderField, short_name};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use query::Type;
+use query::{JsonKind, Type};
 use schema::{
     json::Json,
     protobuf::{FieldType, MessageType},
@@ -68,17 +68,10 @@ pub(super) fn resolved(
     }
 
     let wanted = ReaderContent::fields(ReaderContent::items(reader));
-    let resolve = |item| resolved_message(item, message, wanted);
-    match json {
-        query::Json::Array(items) => query::Json::Array(items.iter().map(resolve).collect()),
-        _ => {
-            let entries = json.entries().iter();
-            query::Json::object(
-                entries
-                    .map(|(key, it)| (key.clone(), resolve(it)))
-                    .collect(),
-            )
-        }
+    let resolve = |item| resolved_message(&item, message, wanted);
+    match json.kind() {
+        JsonKind::Array => query::Json::array(json.items().map(resolve)),
+        _ => query::Json::object(json.entries().map(|(key, it)| (key, resolve(it)))),
     }
 }
 
@@ -94,25 +87,25 @@ fn resolved_message(
     for (key, value) in json.entries() {
         // A field that the writer's own schema lacks stands under its number.
         let Some(field) = written(key) else {
-            entries.push((key.clone(), value.clone()));
+            entries.push((key, value));
             continue;
         };
 
         let number = stable_number(message, field);
-        let same = reader.iter().find(|it| *it.name == **key);
+        let same = reader.iter().find(|it| it.name == key);
         let wanted = same.or_else(|| {
             let is_renamed = |it: &&ReaderField| it.is_renamed(key, &[], number);
             Some(lacking.remove(lacking.iter().position(is_renamed)?))
         });
-        let key = wanted.map_or_else(|| key.clone(), |it| it.name.as_str().into());
+        let key = wanted.map_or(key, |it| it.name.as_str());
         let content = wanted.and_then(|it| it.content.as_ref());
-        entries.push((key, resolved(value, field, content)));
+        entries.push((key, resolved(&value, field, content)));
     }
 
     for field in lacking {
         if let Some(Ok(default)) = field.default.as_deref().map(query::Json::parse) {
-            entries.push((field.name.as_str().into(), default));
+            entries.push((field.name.as_str(), default));
         }
     }
-    query::Json::object(entries).into_struct()
+    query::Json::structure(entries)
 }

@@ -167,7 +167,7 @@ impl Outline {
     ) -> Result<Vec<ReaderField>, schema::Error> {
         let mut empty = String::new();
         message.to_json(&[], &mut empty)?;
-        let defaults = Json::parse(&empty).unwrap_or(Json::Null);
+        let defaults = Json::parse(&empty).unwrap_or_else(|_| Json::null());
 
         let mut fields = Vec::new();
         for field in message.fields() {
@@ -188,7 +188,7 @@ impl Outline {
                 aliases: Vec::from_iter(declared_name.map(str::to_owned)),
                 number: stable_number(message, field),
                 types: Vec::new(),
-                default: defaults.get(field.json_name()).map(Json::to_string),
+                default: defaults.get(field.json_name()).map(|it| it.to_string()),
                 content: match content {
                     Some(record) if field.is_repeated() => {
                         Some(ReaderContent::Items(Box::new(record)))

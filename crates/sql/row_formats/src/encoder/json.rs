@@ -1,5 +1,5 @@
 //! Pure: writes a row as a JSON object, with its columns in their order and without white space.
-use query::{Column, Json, Type, Value, Zone, to_json_text};
+use query::{Column, Type, Value, Zone, to_json_text};
 use schema::{
     data::{Decimal, Value as Datum},
     json::{Dialect, Writer},
@@ -61,34 +61,8 @@ impl JsonEncoder {
             }
             (Value::Text(text), _) if kind != Type::Json => out.string(text),
             (_, JsonStyle::TableRow) => out.string(&value.to_text(kind, &self.utc)),
-            (Value::Jsonb(document), JsonStyle::Document) => write_document(document, out),
+            (Value::Jsonb(document), JsonStyle::Document) => document.write_compact(out),
             (_, JsonStyle::Document) => out.raw(&to_json_text(value, kind, &self.utc)),
-        }
-    }
-}
-
-fn write_document(document: &Json, out: &mut JsonWriter<'_>) {
-    match document {
-        Json::Null => out.raw("null"),
-        Json::Bool(truth) => out.scalar(&Datum::Boolean(*truth)),
-        Json::Number(number) => write_number(number, out),
-        Json::String(text) => out.string(text),
-        Json::Array(items) => {
-            out.raw("[");
-            for (index, item) in items.iter().enumerate() {
-                out.raw(separator(index));
-                write_document(item, out);
-            }
-            out.raw("]");
-        }
-        Json::Object { entries, .. } => {
-            out.raw("{");
-            for (index, (name, member)) in entries.iter().enumerate() {
-                out.raw(separator(index));
-                out.key(name);
-                write_document(member, out);
-            }
-            out.raw("}");
         }
     }
 }

@@ -3,7 +3,7 @@ use crate::{
     decoding::values::{Conventions, value_of},
     source::RecordFormat,
 };
-use query::{Json, Type, Value};
+use query::{Json, JsonKind, JsonView, Type, Value};
 use schema::data::Decimal;
 use table::events::{Member, Shape};
 
@@ -75,26 +75,26 @@ pub(super) fn of_column(
 }
 
 fn of_json(json: &Json, shape: &Shape, format: RecordFormat) -> Result<Value, Misfit> {
-    match (json, shape) {
-        (Json::Null, _) => Ok(Value::Null),
-        (Json::Object { entries, .. }, Shape::Struct { members }) => {
+    match (json.kind(), shape) {
+        (JsonKind::Null, _) => Ok(Value::Null),
+        (JsonKind::Object, Shape::Struct { members }) => {
             let mut values = vec![Value::Null; members.len()];
-            for (key, part) in entries.iter() {
-                place_member(key, part, members, &mut values, format)
+            for (key, part) in json.entries() {
+                place_member(key, &part, members, &mut values, format)
                     .map_err(|it| it.within(key))?;
             }
             Ok(Value::array(values))
         }
-        (Json::Object { entries, .. }, Shape::Map { values }) => {
-            let mut parts = Vec::with_capacity(2 * entries.len());
-            for (key, part) in entries.iter() {
+        (JsonKind::Object, Shape::Map { values }) => {
+            let mut parts = Vec::with_capacity(2 * json.member_count());
+            for (key, part) in json.entries() {
                 parts.push(Value::text(key));
-                parts.push(of_json(part, values, format)?);
+                parts.push(of_json(&part, values, format)?);
             }
             Ok(Value::array(parts))
         }
-        (Json::Array(elements), Shape::List { items }) => {
-            let converted = elements.iter().map(|it| of_json(it, items, format));
+        (JsonKind::Array, Shape::List { items }) => {
+            let converted = json.items().map(|it| of_json(&it, items, format));
             converted.collect::<Result<_, _>>().map(Value::Array)
         }
         (_, &Shape::Decimal { precision, scale }) => with_digits(
@@ -116,7 +116,7 @@ fn place_member(
 ) -> Result<(), Misfit> {
     match members.iter().position(|it| it.key == key) {
         Some(position) => values[position] = of_json(json, &members[position].shape, format)?,
-        None if matches!(json, Json::Null) => {}
+        None if json.is_null() => {}
         None => return Err(Problem::Undeclared.into()),
     }
     Ok(())
@@ -124,16 +124,20 @@ fn place_member(
 
 /// Gives what a source's column of this type would have.
 fn scalar(json: &Json, kind: Type, format: RecordFormat) -> Result<Value, Misfit> {
-    Ok(match (json, kind) {
+    Ok(match (json.view(), kind) {
         (_, Type::Jsonb) => json.to_string().into(),
-        (Json::String(text), Type::Text) => Value::text(text),
-        (Json::Bool(truth), Type::Bool) => Value::Bool(*truth),
-        (Json::Number(number), Type::Numeric) => Value::Numeric(number.clone()),
-        (Json::Number(number), Type::Float8) => Value::Float(number.to_f64()),
-        (Json::Number(number), Type::Int4) if let Some(whole) = whole::<i32>(number) => {
+        (JsonView::String(text), Type::Text) => Value::text(text),
+        (JsonView::Bool(truth), Type::Bool) => Value::Bool(truth),
+        (JsonView::Number(number), Type::Numeric) => Value::numeric(number.decimal()),
+        (JsonView::Number(number), Type::Float8) => Value::Float(number.decimal().to_f64()),
+        (JsonView::Number(number), Type::Int4)
+            if let Some(whole) = whole::<i32>(&number.decimal()) =>
+        {
             Value::Int(whole.into())
         }
-        (Json::Number(number), Type::Int8) if let Some(whole) = whole(number) => Value::Int(whole),
+        (JsonView::Number(number), Type::Int8) if let Some(whole) = whole(&number.decimal()) => {
+            Value::Int(whole)
+        }
         _ => by_text(json, kind, format).ok_or_else(|| other_type(json))?,
     })
 }

@@ -3,9 +3,9 @@
 //!
 //! It is stored with the source, and not looked up, so that a record becomes the same row on every
 //! server and at every time.
-use query::Json;
+use query::{Container, Json, JsonBuilder, JsonKind};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ReaderSchema {
@@ -80,29 +80,40 @@ impl ReaderContent {
 /// Marks the records in a document, so that their keys also match in another case. The keys of a
 /// map are data, and must match exactly.
 pub fn with_structs(json: &Json, content: Option<&ReaderContent>) -> Json {
-    match (json, content) {
-        (Json::Array(items), Some(ReaderContent::Items(inner))) => Json::Array(
-            items
-                .iter()
-                .map(|it| with_structs(it, Some(inner)))
-                .collect(),
-        ),
-        (Json::Object { entries, .. }, Some(content)) => {
+    let mut builder = JsonBuilder::default();
+    add_with_structs(json, content, &mut builder);
+    builder.finish()
+}
+
+fn add_with_structs(json: &Json, content: Option<&ReaderContent>, builder: &mut JsonBuilder) {
+    match (json.kind(), content) {
+        (JsonKind::Array, Some(ReaderContent::Items(inner))) => {
+            let open = builder.open();
+            for item in json.items() {
+                add_with_structs(&item, Some(inner), builder);
+            }
+            builder.close(open, Container::Array);
+        }
+        (JsonKind::Object, Some(content)) => {
             let content_of = |key: &str| match content {
                 ReaderContent::Items(inner) => Some(&**inner),
                 ReaderContent::Record(fields) => {
                     fields.iter().find(|it| it.name == key)?.content.as_ref()
                 }
             };
-            let marked = entries
-                .iter()
-                .map(|(key, value)| (Arc::clone(key), with_structs(value, content_of(key))));
-            Json::Object {
-                entries: marked.collect(),
-                is_struct: matches!(content, ReaderContent::Record(_)),
+            let container = match content {
+                ReaderContent::Items(_) => Container::Object,
+                ReaderContent::Record(_) => Container::Struct,
+            };
+
+            let open = builder.open();
+            for (key, value) in json.entries() {
+                builder.key(key);
+                add_with_structs(&value, content_of(key), builder);
             }
+            builder.close(open, container);
         }
-        _ => json.clone(),
+        _ => builder.document(json),
     }
 }
 

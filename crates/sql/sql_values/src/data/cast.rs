@@ -1,7 +1,8 @@
 //! Which casts exist, and what they do.
 use super::{
-    Json, MODIFIER_OFFSET, Type, Value, Zone,
+    MODIFIER_OFFSET, Type, Value, Zone,
     calendar::{self, DAY},
+    json::JsonView,
     numeric::{self, Rounding},
 };
 use crate::{
@@ -106,9 +107,14 @@ pub fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Result<Value
         (Value::Text(text), _) => Value::parse(text, to, zone)?,
         (Value::Bool(truth), _) if to.is_string() && to != Type::Name => truth.to_string().into(),
         _ if to.is_string() || to == Type::Json => value.to_text(from, zone).into(),
-        (Value::Jsonb(Json::Bool(truth)), Type::Bool) => Value::Bool(*truth),
-        (Value::Jsonb(Json::Number(number)), _) if to != Type::Bool => {
-            convert(&Value::Numeric(number.clone()), Type::Numeric, to, zone)?
+        (Value::Jsonb(json), Type::Bool) if let JsonView::Bool(truth) = json.view() => {
+            Value::Bool(truth)
+        }
+        (Value::Jsonb(json), _)
+            if to != Type::Bool
+                && let JsonView::Number(number) = json.view() =>
+        {
+            convert(&Value::numeric(number.decimal()), Type::Numeric, to, zone)?
         }
         (Value::Jsonb(json), _) => {
             fail!(

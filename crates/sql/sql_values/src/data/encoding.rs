@@ -3,7 +3,11 @@
 //! A row is the number of its values, and then each value behind a tag. So it can be read without
 //! its types, and no row is a prefix of another. Two rows have the same bytes only if no function
 //! can tell them apart: 1.0 and 1.00 differ. This is a stored format, so a tag keeps its meaning.
-use super::{Field, Interval, Json, Type, Value};
+use super::{
+    Field, Interval, Json, Type, Value,
+    json::{Container, JsonBuilder, JsonView, Part},
+    numeric::MAX_DIGITS,
+};
 use base::varint::{from_zigzag, split_varint, to_zigzag, write_varint};
 use schema::data::Decimal;
 use std::sync::Arc;
@@ -94,7 +98,7 @@ fn write_value(value: &Value, out: &mut Vec<u8>) {
         }
         Value::Jsonb(json) => {
             out.push(JSONB);
-            write_json(json, out);
+            write_json(json.part(), out);
         }
         Value::Array(items) => {
             out.push(ARRAY);
@@ -116,28 +120,28 @@ fn write_value(value: &Value, out: &mut Vec<u8>) {
     }
 }
 
-fn write_json(json: &Json, out: &mut Vec<u8>) {
-    match json {
-        Json::Null => out.push(NULL),
-        Json::Bool(truth) => out.push(if *truth { TRUE } else { FALSE }),
-        Json::String(text) => {
+fn write_json(json: Part<'_>, out: &mut Vec<u8>) {
+    match json.view() {
+        JsonView::Null => out.push(NULL),
+        JsonView::Bool(truth) => out.push(if truth { TRUE } else { FALSE }),
+        JsonView::String(text) => {
             out.push(TEXT);
             write_bytes(text.as_bytes(), out);
         }
-        Json::Number(number) => {
+        JsonView::Number(number) => {
             out.push(NUMERIC);
-            write_decimal(number, out);
+            write_decimal(&number.decimal(), out);
         }
-        Json::Array(items) => {
+        JsonView::Array => {
             out.push(ARRAY);
-            write_varint(items.len() as u64, out);
-            items.iter().for_each(|item| write_json(item, out));
+            write_varint(json.members().len() as u64, out);
+            json.members().for_each(|item| write_json(item, out));
         }
-        Json::Object { entries, is_struct } => {
-            out.push(if *is_struct { RECORD } else { OBJECT });
-            write_varint(entries.len() as u64, out);
-            for (key, member) in entries.iter() {
-                write_bytes(key.as_bytes(), out);
+        JsonView::Object => {
+            out.push(if json.is_struct() { RECORD } else { OBJECT });
+            write_varint(json.members().len() as u64, out);
+            for member in json.members() {
+                write_bytes(member.key().as_bytes(), out);
                 write_json(member, out);
             }
         }
@@ -260,23 +264,45 @@ impl<'a> Reader<'a> {
     }
 
     fn json(&mut self) -> Option<Json> {
-        Some(match *self.rest.split_off_first()? {
-            NULL => Json::Null,
-            FALSE => Json::Bool(false),
-            TRUE => Json::Bool(true),
-            TEXT => Json::String(self.text()?.into()),
-            NUMERIC => Json::Number(Arc::new(self.decimal()?)),
-            ARRAY => Json::Array(self.list(Self::json)?.into()),
-            tag @ (RECORD | OBJECT) => Json::Object {
-                entries: self.list(Self::json_entry)?.into(),
-                is_struct: tag == RECORD,
-            },
-            _ => return None,
-        })
+        let mut builder = JsonBuilder::default();
+        self.json_value(&mut builder)?;
+        Some(builder.finish())
     }
 
-    fn json_entry(&mut self) -> Option<(Arc<str>, Json)> {
-        Some((self.text()?.into(), self.json()?))
+    fn json_value(&mut self, builder: &mut JsonBuilder) -> Option<()> {
+        // A document has all digits of its numbers, so a damaged scale could ask for gigabytes.
+        let has_valid_scale = |it: &Decimal| it.scale().unsigned_abs() <= MAX_DIGITS as u32;
+
+        match *self.rest.split_off_first()? {
+            NULL => builder.null(),
+            FALSE => builder.boolean(false),
+            TRUE => builder.boolean(true),
+            TEXT => builder.string(self.text()?),
+            NUMERIC => builder.number(&self.decimal().filter(has_valid_scale)?),
+            ARRAY => self.json_members(Container::Array, builder)?,
+            OBJECT => self.json_members(Container::Object, builder)?,
+            RECORD => self.json_members(Container::Struct, builder)?,
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn json_members(&mut self, container: Container, builder: &mut JsonBuilder) -> Option<()> {
+        if self.depth == MAX_DEPTH {
+            return None;
+        }
+
+        let open = builder.open();
+        self.depth += 1;
+        for _ in 0..self.length()? {
+            if !matches!(container, Container::Array) {
+                builder.key(self.text()?);
+            }
+            self.json_value(builder)?;
+        }
+        self.depth -= 1;
+        builder.close(open, container);
+        Some(())
     }
 
     fn list<T>(&mut self, read: fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {

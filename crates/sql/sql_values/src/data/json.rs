@@ -1,259 +1,244 @@
 //! The documents of `jsonb`. Numbers are exact, and keys are unique and sorted by length.
+//!
+//! A document takes three allocations, however many values it has. Its members share them, so
+//! whoever keeps a member for long takes [`Json::detached`].
+mod builder;
 mod reader;
+mod tape;
 
+pub use builder::{Container, JsonBuilder, OpenContainer};
 pub use reader::members;
+pub(crate) use tape::Part;
+pub use tape::{JsonKind, JsonNumber, JsonView};
 
-use super::{Type, Value, Zone, calendar, numeric};
-use base::ColdSort;
+use super::{Type, Value, Zone, calendar};
 use schema::{
     data::Decimal,
-    json::{Dialect, Writer},
+    json::{Dialect, Output, Writer},
 };
-use std::{
-    cmp::Ordering,
-    fmt,
-    hash::{Hash, Hasher},
-    sync::Arc,
-};
+use std::{borrow::Borrow, cmp::Ordering, fmt, ops::Range, sync::Arc};
+use tape::Tape;
 
-/// A JSON value. `Display` gives the text form of `jsonb`.
-#[derive(Clone, Debug)]
-pub enum Json {
-    /// JSON's null, which is not SQL's NULL.
-    Null,
-    /// A string.
-    String(Arc<str>),
-    /// A number.
-    Number(Arc<Decimal>),
-    /// True or false.
-    Bool(bool),
-    /// An array.
-    Array(Arc<[Json]>),
-    /// An object. Shorter keys come first, and those of one length are in the order of their bytes.
-    Object {
-        /// The keys and their values.
-        entries: Arc<[(Arc<str>, Json)]>,
-        /// Whether it was a struct. A key then also matches in another case, as it did when the
-        /// record was read.
-        is_struct: bool,
-    },
-}
-
-/// The type of a JSON value, in the order in which PostgreSQL sorts different types.
-#[derive(Clone, Copy, Debug, PartialEq)]
-#[expect(missing_docs, reason = "the names are those of JSON")]
-pub enum JsonKind {
-    Null,
-    String,
-    Number,
-    Boolean,
-    Array,
-    Object,
-}
-
-impl JsonKind {
-    /// Returns the name that `json_typeof` gives it.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Null => "null",
-            Self::String => "string",
-            Self::Number => "number",
-            Self::Boolean => "boolean",
-            Self::Array => "array",
-            Self::Object => "object",
-        }
-    }
+/// A JSON value. A clone costs a reference count. `Display` gives the text form of `jsonb`.
+#[derive(Clone)]
+pub struct Json {
+    tape: Arc<Tape>,
+    index: usize,
 }
 
 impl Json {
-    /// Returns an object. Of equal keys, the last counts.
-    pub fn object(mut entries: Vec<(Arc<str>, Self)>) -> Self {
-        entries.reverse();
-        entries.cold_sort_by(|left, right| key_order(&left.0, &right.0));
-        entries.dedup_by(|left, right| left.0 == right.0);
-        Self::Object {
-            entries: entries.into(),
-            is_struct: false,
-        }
+    /// Returns JSON's null, which is not SQL's NULL.
+    pub fn null() -> Self {
+        Self::build(JsonBuilder::null)
     }
 
-    /// Makes an object a struct, whose keys also match in another spelling.
-    #[must_use]
-    pub fn into_struct(self) -> Self {
-        if let Self::Object { entries, .. } = self {
-            Self::Object {
-                entries,
-                is_struct: true,
-            }
-        } else {
-            self
-        }
+    /// Returns true or false.
+    pub fn boolean(truth: bool) -> Self {
+        Self::build(|builder| builder.boolean(truth))
     }
 
-    /// Whether it is an object that was made from a struct.
-    pub fn is_struct(&self) -> bool {
-        matches!(
-            self,
-            Self::Object {
-                is_struct: true,
-                ..
-            }
-        )
+    /// Returns a string.
+    pub fn string(text: &str) -> Self {
+        Self::build(|builder| builder.string(text))
+    }
+
+    /// Returns a number.
+    pub fn number(number: &Decimal) -> Self {
+        Self::build(|builder| builder.number(number))
+    }
+
+    /// Returns an array with copies of the items.
+    pub fn array(items: impl IntoIterator<Item: Borrow<Self>>) -> Self {
+        Self::container(Container::Array, items.into_iter().map(|item| ("", item)))
+    }
+
+    /// Returns an object with copies of the values. Of equal keys, the last counts.
+    pub fn object(entries: impl IntoIterator<Item = (impl AsRef<str>, impl Borrow<Self>)>) -> Self {
+        Self::container(Container::Object, entries)
+    }
+
+    /// Returns an object whose keys also match in another spelling.
+    pub fn structure(
+        entries: impl IntoIterator<Item = (impl AsRef<str>, impl Borrow<Self>)>,
+    ) -> Self {
+        Self::container(Container::Struct, entries)
     }
 
     /// Returns an object whose keys match as those of this one do.
-    pub fn with_entries(&self, entries: Vec<(Arc<str>, Self)>) -> Self {
-        let object = Self::object(entries);
+    pub fn with_entries<'a>(&self, entries: impl IntoIterator<Item = (&'a str, Self)>) -> Self {
         if self.is_struct() {
-            object.into_struct()
+            Self::structure(entries)
         } else {
-            object
+            Self::object(entries)
         }
     }
 
     /// Returns it with the members that only `whole` has, which is the document it was read from.
     pub fn completed_by(&self, whole: &Self) -> Self {
-        match (self, whole) {
-            (Self::Array(own), Self::Array(all)) if own.len() == all.len() => Self::Array(
-                own.iter()
-                    .zip(all.iter())
-                    .map(|(own, whole)| own.completed_by(whole))
-                    .collect(),
-            ),
-            (Self::Object { entries, .. }, Self::Object { .. }) => {
-                let further = whole
-                    .entries()
-                    .iter()
-                    .map(|(key, value)| match self.entry(key) {
-                        Some((known, own)) => (Arc::clone(known), own.completed_by(value)),
-                        None => (Arc::clone(key), value.clone()),
-                    });
-                self.with_entries(entries.iter().cloned().chain(further).collect())
+        match (self.kind(), whole.kind()) {
+            (JsonKind::Array, JsonKind::Array) if self.member_count() == whole.member_count() => {
+                let pairs = self.items().zip(whole.items());
+                Self::array(pairs.map(|(own, whole)| own.completed_by(&whole)))
+            }
+            (JsonKind::Object, JsonKind::Object) => {
+                let further = whole.entries().map(|(key, value)| match self.entry(key) {
+                    Some((known, own)) => (known, own.completed_by(&value)),
+                    None => (key, value),
+                });
+                self.with_entries(self.entries().chain(further))
             }
             _ => self.clone(),
         }
     }
 
-    /// Returns the elements of an array, and none for other values.
-    pub fn items(&self) -> &[Self] {
-        if let Self::Array(items) = self {
-            items
+    /// Returns a value that keeps nothing of the document around it alive.
+    pub fn detached(&self) -> Self {
+        if self.is_whole() {
+            self.clone()
         } else {
-            &[]
+            Self::build(|builder| builder.document(self))
         }
     }
 
-    /// Returns the entries of an object, and none for other values.
-    pub fn entries(&self) -> &[(Arc<str>, Self)] {
-        if let Self::Object { entries, .. } = self {
-            entries
-        } else {
-            &[]
-        }
+    /// Returns its type, with the content of a scalar.
+    #[inline]
+    pub fn view(&self) -> JsonView<'_> {
+        self.part().view()
     }
 
-    /// Returns the value of an [`entry`](Self::entry).
-    pub fn get(&self, key: &str) -> Option<&Self> {
-        self.entry(key).map(|entry| &entry.1)
+    /// Returns its type.
+    #[inline]
+    pub fn kind(&self) -> JsonKind {
+        self.part().kind()
     }
 
-    /// Returns the entry for a key. In a struct, a key in another case matches if no exact one
-    /// does, and so does the name that Protobuf's JSON has for it.
-    pub fn entry(&self, key: &str) -> Option<&(Arc<str>, Self)> {
-        let entries = self.entries();
-        match entries.binary_search_by(|(name, _)| key_order(name, key)) {
-            Ok(index) => Some(&entries[index]),
-            Err(_) if self.is_struct() => entries
-                .iter()
-                .find(|(name, _)| name.eq_ignore_ascii_case(key))
-                .or_else(|| entries.iter().find(|(name, _)| is_json_name(name, key))),
-            Err(_) => None,
-        }
+    /// Whether it is JSON's null.
+    pub fn is_null(&self) -> bool {
+        self.kind() == JsonKind::Null
     }
 
     /// Whether it is neither an array nor an object.
     pub fn is_scalar(&self) -> bool {
-        !matches!(self, Self::Array(_) | Self::Object { .. })
+        !matches!(self.kind(), JsonKind::Array | JsonKind::Object)
     }
 
-    /// Returns its type.
-    pub fn kind(&self) -> JsonKind {
-        match self {
-            Self::Null => JsonKind::Null,
-            Self::String(_) => JsonKind::String,
-            Self::Number(_) => JsonKind::Number,
-            Self::Bool(_) => JsonKind::Boolean,
-            Self::Array(_) => JsonKind::Array,
-            Self::Object { .. } => JsonKind::Object,
-        }
+    /// Whether it is an object that was made from a struct.
+    pub fn is_struct(&self) -> bool {
+        self.part().is_struct()
     }
 
-    fn rank(&self) -> usize {
-        self.kind() as usize
+    /// Returns the number of its elements or entries, which is 0 for a scalar.
+    pub fn member_count(&self) -> usize {
+        self.part().members().len()
+    }
+
+    /// Returns the elements of an array, and none for other values.
+    pub fn items(&self) -> impl ExactSizeIterator<Item = Self> + DoubleEndedIterator {
+        self.indexes_in(JsonKind::Array).map(|index| self.at(index))
+    }
+
+    /// Returns an element of an array, in constant time.
+    pub fn item(&self, position: usize) -> Option<Self> {
+        let index = self.indexes_in(JsonKind::Array).nth(position)?;
+        Some(self.at(index))
+    }
+
+    /// Returns the entries of an object, and none for other values. Shorter keys come first, and
+    /// those of one length are in the order of their bytes.
+    pub fn entries(&self) -> impl ExactSizeIterator<Item = (&str, Self)> + DoubleEndedIterator {
+        self.indexes_in(JsonKind::Object)
+            .map(|index| (self.part().at(index).key(), self.at(index)))
+    }
+
+    /// Returns the value of an [`entry`](Self::entry).
+    pub fn get(&self, key: &str) -> Option<Self> {
+        self.entry(key).map(|(_, value)| value)
+    }
+
+    /// Returns the entry for a key. In a struct, a key in another case matches if no exact one
+    /// does, and so does the name that Protobuf's JSON has for it.
+    pub fn entry(&self, key: &str) -> Option<(&str, Self)> {
+        let object = self.part();
+        let member = match object.find(key) {
+            Some(member) => member,
+            None if object.is_struct() => object
+                .members()
+                .find(|it| it.key().eq_ignore_ascii_case(key))
+                .or_else(|| object.members().find(|it| is_json_name(it.key(), key)))?,
+            None => return None,
+        };
+        Some((member.key(), self.at(member.index)))
     }
 
     /// Compares whole documents, among which PostgreSQL puts the empty array first.
     pub fn compare_documents(&self, other: &Self) -> Ordering {
-        let is_empty = |json: &Self| matches!(json, Self::Array(items) if items.is_empty());
-        is_empty(other)
-            .cmp(&is_empty(self))
-            .then_with(|| self.compare(other))
+        other
+            .is_empty_array()
+            .cmp(&self.is_empty_array())
+            .then_with(|| self.part().compare(other.part()))
     }
 
-    /// Orders by type, then by the number of members, and then member by member.
-    fn compare(&self, other: &Self) -> Ordering {
-        let shape = |json: &Self| (json.rank(), json.items().len() + json.entries().len());
-        match (self, other) {
-            (Self::String(left), Self::String(right)) => left.cmp(right),
-            (Self::Number(left), Self::Number(right)) => left.compare(right),
-            (Self::Bool(left), Self::Bool(right)) => left.cmp(right),
-            _ => shape(self).cmp(&shape(other)).then_with(|| {
-                let items = self
-                    .items()
-                    .iter()
-                    .zip(other.items())
-                    .map(|(left, right)| left.compare(right));
-                let entries = self.entries().iter().zip(other.entries());
-                let entries = entries.map(|(left, right)| {
-                    left.0.cmp(&right.0).then_with(|| left.1.compare(&right.1))
-                });
-                items
-                    .chain(entries)
-                    .find(|order| order.is_ne())
-                    .unwrap_or(Ordering::Equal)
-            }),
-        }
-    }
-
-    pub(crate) fn hash_into(&self, mut state: &mut dyn Hasher) {
-        match self {
-            Self::Null => state.write_u8(2),
-            Self::Bool(truth) => state.write_u8((*truth).into()),
-            Self::String(text) => state.write(text.as_bytes()),
-            Self::Number(number) => numeric::trim(number).hash(&mut state),
-            Self::Array(items) => items.iter().for_each(|item| item.hash_into(state)),
-            Self::Object { entries, .. } => {
-                for (key, value) in entries.iter() {
-                    state.write(key.as_bytes());
-                    value.hash_into(state);
-                }
-            }
-        }
-    }
-
-    /// Estimates the memory that it owns.
+    /// Estimates the memory that it owns once it is [detached](Self::detached).
     pub fn heap_bytes(&self) -> usize {
-        2 * size_of::<Self>()
-            + match self {
-                Self::Null | Self::Bool(_) => 0,
-                Self::String(text) => text.len(),
-                Self::Number(number) => numeric::heap_bytes(number),
-                Self::Array(items) => items.iter().map(Self::heap_bytes).sum(),
-                Self::Object { entries, .. } => entries
-                    .iter()
-                    .map(|(key, value)| size_of::<Self>() + key.len() + value.heap_bytes())
-                    .sum(),
+        self.part().heap_bytes()
+    }
+
+    /// Appends it as JSON without white space.
+    pub fn write_compact<O: Output>(&self, out: &mut Writer<'_, O>) {
+        self.part().write(out, ",", ":");
+    }
+
+    /// Whether it is all that its tape has, and not a member of a larger document.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.index + 1 == self.tape.nodes.len()
+    }
+
+    pub(crate) fn is_empty_array(&self) -> bool {
+        self.kind() == JsonKind::Array && self.member_count() == 0
+    }
+
+    #[inline]
+    pub(crate) fn part(&self) -> Part<'_> {
+        Part {
+            tape: &self.tape,
+            index: self.index,
+        }
+    }
+
+    fn at(&self, index: usize) -> Self {
+        Self {
+            tape: Arc::clone(&self.tape),
+            index,
+        }
+    }
+
+    /// Returns the nodes of its members if it has this type, and otherwise none.
+    fn indexes_in(&self, kind: JsonKind) -> Range<usize> {
+        if self.kind() == kind {
+            self.part().member_indexes()
+        } else {
+            0..0
+        }
+    }
+
+    fn build(add_value: impl FnOnce(&mut JsonBuilder)) -> Self {
+        let mut builder = JsonBuilder::default();
+        add_value(&mut builder);
+        builder.finish()
+    }
+
+    fn container(
+        container: Container,
+        members: impl IntoIterator<Item = (impl AsRef<str>, impl Borrow<Self>)>,
+    ) -> Self {
+        Self::build(|builder| {
+            let open = builder.open();
+            for (key, value) in members {
+                builder.key(key.as_ref());
+                builder.document(value.borrow());
             }
+            builder.close(open, container);
+        })
     }
 }
 
@@ -276,44 +261,18 @@ fn is_json_name(name: &str, field: &str) -> bool {
     field.contains('_') && (name.bytes().eq(camel_case()) || name.bytes().eq(capitals()))
 }
 
-fn key_order(left: &str, right: &str) -> Ordering {
-    (left.len(), left).cmp(&(right.len(), right))
-}
-
 impl fmt::Display for Json {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = String::new();
-        write_document(self, &mut Writer::new(&mut text, &Dialect::STANDARD));
+        let mut out = Writer::new(&mut text, &Dialect::STANDARD);
+        self.part().write(&mut out, ", ", ": ");
         formatter.write_str(&text)
     }
 }
 
-/// Appends the text form of `jsonb`, without a string for each member.
-fn write_document(json: &Json, out: &mut Writer<'_, String>) {
-    let separator = |index: usize| if index > 0 { ", " } else { "" };
-    match json {
-        Json::Null => out.raw("null"),
-        Json::Bool(truth) => out.raw(if *truth { "true" } else { "false" }),
-        Json::String(text) => out.string(text),
-        Json::Number(number) => out.raw(&number.to_plain_string()),
-        Json::Array(items) => {
-            out.raw("[");
-            for (index, item) in items.iter().enumerate() {
-                out.raw(separator(index));
-                write_document(item, out);
-            }
-            out.raw("]");
-        }
-        Json::Object { entries, .. } => {
-            out.raw("{");
-            for (index, (key, member)) in entries.iter().enumerate() {
-                out.raw(separator(index));
-                out.string(key);
-                out.raw(": ");
-                write_document(member, out);
-            }
-            out.raw("}");
-        }
+impl fmt::Debug for Json {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.part().fmt(formatter)
     }
 }
 

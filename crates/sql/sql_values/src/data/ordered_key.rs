@@ -3,7 +3,11 @@
 //! Equal values of one type have the same key, also 1.0 and 1.00, so a key cannot be read back. No
 //! key is a prefix of another. So keys can be concatenated, and inverting their bits reverses their
 //! order. This is a stored format, and it decides the partition of a row.
-use super::{Json, Value, numeric};
+use super::{
+    Value,
+    json::{JsonView, Part},
+    numeric,
+};
 use core::fmt::NumBuffer;
 use schema::data::Decimal;
 
@@ -65,8 +69,8 @@ pub fn write_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
         Value::Text(_) | Value::Bytes(_) => write_string(value.as_bytes(), out),
         Value::Interval(interval) => out.extend((interval.span() ^ i128::MIN).to_be_bytes()),
         // PostgreSQL sorts the empty array before all other documents.
-        Value::Jsonb(Json::Array(items)) if items.is_empty() => out.push(END),
-        Value::Jsonb(json) => write_json(json, out),
+        Value::Jsonb(json) if json.is_empty_array() => out.push(END),
+        Value::Jsonb(json) => write_json(json.part(), out),
         Value::Array(items) => {
             encode_key(items, out);
             out.push(END);
@@ -147,21 +151,21 @@ fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(END);
 }
 
-fn write_json(json: &Json, out: &mut Vec<u8>) {
+fn write_json(json: Part<'_>, out: &mut Vec<u8>) {
     out.push(json.kind() as u8 + 1);
-    match json {
-        Json::Null => {}
-        Json::String(text) => write_string(text.as_bytes(), out),
-        Json::Number(number) => write_decimal(number, out),
-        Json::Bool(truth) => out.push(u8::from(*truth)),
-        Json::Array(items) => {
-            write_integer(items.len() as i64, out);
-            items.iter().for_each(|item| write_json(item, out));
+    match json.view() {
+        JsonView::Null => {}
+        JsonView::String(text) => write_string(text.as_bytes(), out),
+        JsonView::Number(number) => write_decimal(&number.decimal(), out),
+        JsonView::Bool(truth) => out.push(u8::from(truth)),
+        JsonView::Array => {
+            write_integer(json.members().len() as i64, out);
+            json.members().for_each(|item| write_json(item, out));
         }
-        Json::Object { entries, .. } => {
-            write_integer(entries.len() as i64, out);
-            for (key, member) in entries.iter() {
-                write_string(key.as_bytes(), out);
+        JsonView::Object => {
+            write_integer(json.members().len() as i64, out);
+            for member in json.members() {
+                write_string(member.key().as_bytes(), out);
                 write_json(member, out);
             }
         }

@@ -5,7 +5,7 @@ use std::{
     borrow::Cow,
     cmp::Ordering,
     hash::{Hash, Hasher},
-    sync::Arc,
+    sync::{Arc, LazyLock},
 };
 
 /// A value. Several types share a variant, so its [`Type`] is kept apart from it.
@@ -192,20 +192,42 @@ impl Value {
     /// Returns the document of a `jsonb`, and JSON's null for other values.
     #[inline]
     pub fn as_json(&self) -> &Json {
+        static NULL: LazyLock<Json> = LazyLock::new(Json::null);
         if let Self::Jsonb(json) = self {
             json
         } else {
-            &Json::Null
+            &NULL
         }
     }
 
-    /// Returns a copy that does not keep the buffer of a whole fetch alive.
+    /// Returns a copy that does not keep a whole fetch or a larger document alive.
     pub fn detached(&self) -> Self {
         match self {
             Self::Text(text) => Self::Text(text.detached()),
             Self::Bytes(bytes) => Self::Bytes(bytes.detached()),
+            Self::Jsonb(json) => Self::Jsonb(json.detached()),
             Self::Array(items) => Self::array(items.iter().map(Self::detached).collect()),
             _ => self.clone(),
+        }
+    }
+
+    /// Copies it only if it keeps a larger document alive, which [`Self::heap_bytes`] does not
+    /// count. The results of expressions pass through this, because rows may keep them for long.
+    #[inline]
+    pub fn into_compact(self) -> Self {
+        if self.shares_document() {
+            self.detached()
+        } else {
+            self
+        }
+    }
+
+    #[inline]
+    fn shares_document(&self) -> bool {
+        match self {
+            Self::Jsonb(json) => !json.is_whole(),
+            Self::Array(items) => items.iter().any(Self::shares_document),
+            _ => false,
         }
     }
 
@@ -307,7 +329,7 @@ impl Hash for Value {
             Self::Float(number) if !number.is_nan() => state.write_u64((number + 0.0).to_bits()),
             Self::Numeric(number) => numeric::trim(number).hash(state),
             Self::Interval(interval) => state.write_i128(interval.span()),
-            Self::Jsonb(json) => json.hash_into(state),
+            Self::Jsonb(json) => json.part().hash_into(state),
             Self::Array(items) => items.hash(state),
             Self::Record(fields) => fields.iter().for_each(|field| field.value.hash(state)),
             _ => state.write_i64(self.as_int()),

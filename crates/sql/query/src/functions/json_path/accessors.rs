@@ -1,15 +1,15 @@
 //! Follows the accessors of a path from one item.
 use super::{
-    evaluation::{Flow, Scope, Stop, Visitor, mismatch, number},
+    evaluation::{Flow, Scope, Stop, Visitor, mismatch, single_number},
     tree::{Accessor, LAST_LEVEL, Node},
 };
 use crate::{
-    Json, SqlState, Type, Value,
+    Json, JsonKind, JsonView, SqlState, Type, Value,
     data::{
         NO_MODIFIER,
         numeric::{self, Rounding},
     },
-    functions::json::as_items,
+    functions::json::{as_items, item_at, item_count},
 };
 use std::{fmt::Display, ops::RangeInclusive};
 
@@ -32,9 +32,7 @@ impl Scope<'_> {
                 | Accessor::Numeric(_)
         );
         if self.is_lax && unwraps {
-            as_items(item)
-                .iter()
-                .try_for_each(|element| self.access(accessor, element, &mut next))
+            as_items(item).try_for_each(|element| self.access(accessor, &element, &mut next))
         } else {
             self.access(accessor, item, &mut next)
         }
@@ -42,19 +40,19 @@ impl Scope<'_> {
 
     fn access(&self, accessor: &Accessor, item: &Json, visit: Visitor<'_>) -> Flow {
         self.call.session.steps(1 + item.items().len() / 16)?;
-        let counts_as_array = self.is_lax || matches!(item, Json::Array(_));
+        let counts_as_array = self.is_lax || item.kind() == JsonKind::Array;
         let kind = item.kind().name();
 
-        match (accessor, item) {
+        match (accessor, item.view()) {
             (Accessor::Member(key), _) => match item.get(key) {
-                Some(value) => visit(value),
+                Some(value) => visit(&value),
                 None => self.missing(
                     SqlState::JSON_MEMBER_NOT_FOUND,
                     format_args!("JSON {kind} does not contain key \"{key}\""),
                 ),
             },
-            (Accessor::AllMembers, Json::Object { entries, .. }) => {
-                entries.iter().try_for_each(|(_, value)| visit(value))
+            (Accessor::AllMembers, JsonView::Object) => {
+                item.entries().try_for_each(|(_, value)| visit(&value))
             }
             (Accessor::AllMembers, _) => self.missing(
                 SqlState::JSON_OBJECT_NOT_FOUND,
@@ -68,9 +66,9 @@ impl Scope<'_> {
                     format_args!("JSON {kind} is not an array"),
                 )
             }
-            (Accessor::AllElements, _) => as_items(item).iter().try_for_each(visit),
-            (Accessor::Elements(ranges), _) => self.elements(ranges, as_items(item), visit),
-            (Accessor::Size, _) => visit(&number((as_items(item).len() as i64).into())),
+            (Accessor::AllElements, _) => as_items(item).try_for_each(|it| visit(&it)),
+            (Accessor::Elements(ranges), _) => self.elements(ranges, item, visit),
+            (Accessor::Size, _) => visit(&Json::number(&(item_count(item) as i64).into())),
             (Accessor::Descendants(levels), _) => self.descendants(levels, item, visit),
             (Accessor::Filter(predicate), _) => {
                 let scope = Scope {
@@ -83,8 +81,10 @@ impl Scope<'_> {
                     Ok(())
                 }
             }
-            (Accessor::Type, _) => visit(&Json::String(kind.into())),
-            (Accessor::Numeric(method), Json::Number(value)) => visit(&number(method(value)?)),
+            (Accessor::Type, _) => visit(&Json::string(kind)),
+            (Accessor::Numeric(method), JsonView::Number(value)) => {
+                visit(&Json::number(&method(&value.decimal())?))
+            }
             (Accessor::Double, _) if let Some(value) = self.double(item) => visit(&value),
             (Accessor::Numeric(_) | Accessor::Double, _) => mismatch(
                 SqlState::NON_NUMERIC_JSON_ITEM,
@@ -101,13 +101,8 @@ impl Scope<'_> {
         }
     }
 
-    fn elements(
-        &self,
-        ranges: &[(Node, Option<Node>)],
-        array: &[Json],
-        visit: Visitor<'_>,
-    ) -> Flow {
-        let last_index = array.len() as i64 - 1;
+    fn elements(&self, ranges: &[(Node, Option<Node>)], array: &Json, visit: Visitor<'_>) -> Flow {
+        let last_index = item_count(array) as i64 - 1;
         let scope = Scope {
             last_index,
             ..*self
@@ -122,16 +117,17 @@ impl Scope<'_> {
                     "jsonpath array subscript is out of bounds",
                 )?;
             }
-            for index in first.max(0)..=last.min(last_index) {
-                visit(&array[index as usize])?;
+            let indexes = first.max(0)..=last.min(last_index);
+            for item in indexes.filter_map(|index| item_at(array, index as usize)) {
+                visit(&item)?;
             }
         }
         Ok(())
     }
 
     fn subscript(&self, node: &Node) -> Flow<i64> {
-        if let [Json::Number(value)] = self.items(node)?.as_slice()
-            && let Some(whole) = numeric::round(value, 0, Rounding::Down)?.unscaled_i128()
+        if let Some(value) = single_number(&self.items(node)?)
+            && let Some(whole) = numeric::round(&value, 0, Rounding::Down)?.unscaled_i128()
             && let Ok(index) = i32::try_from(whole)
         {
             return Ok(index.into());
@@ -150,12 +146,12 @@ impl Scope<'_> {
         visit: Visitor<'_>,
     ) -> Flow {
         let wants_leaves = levels.contains(&LAST_LEVEL) && *levels.start() == LAST_LEVEL;
-        let mut pending = vec![(start, 0)];
+        let mut pending = vec![(start.clone(), 0)];
 
         while let Some((item, level)) = pending.pop() {
             self.call.session.step()?;
             if levels.contains(&level) || (wants_leaves && level > 0 && item.is_scalar()) {
-                match visit(item) {
+                match visit(&item) {
                     // PostgreSQL goes on with the members, but only of the first item.
                     Err(Stop::Mismatch(_)) if self.is_silent && level == 0 && !item.is_scalar() => {
                     }
@@ -163,14 +159,8 @@ impl Scope<'_> {
                 }
             }
             if level < *levels.end() {
-                let values = item.entries().iter().map(|(_, value)| value);
-                pending.extend(
-                    item.items()
-                        .iter()
-                        .chain(values)
-                        .rev()
-                        .map(|it| (it, level + 1)),
-                );
+                let values = item.entries().map(|(_, value)| value);
+                pending.extend(item.items().chain(values).rev().map(|it| (it, level + 1)));
             }
         }
         Ok(())
@@ -179,14 +169,14 @@ impl Scope<'_> {
     /// A number keeps its digits, if it is in the range of a float.
     fn double(&self, item: &Json) -> Option<Json> {
         let float = |text: &str| Value::parse(text, Type::Float8, self.call.zone()).ok();
-        match item {
-            Json::Number(value) => float(&value.to_string()).map(|_| item.clone()),
-            Json::String(text) => {
+        match item.view() {
+            JsonView::Number(value) => float(&value.decimal().to_string()).map(|_| item.clone()),
+            JsonView::String(text) => {
                 let value =
                     self.call
                         .session
                         .cast(&float(text)?, Type::Float8, Type::Numeric, NO_MODIFIER);
-                Some(number(value.ok()?.as_decimal().into_owned()))
+                Some(Json::number(&value.ok()?.as_decimal()))
             }
             _ => None,
         }

@@ -1,13 +1,12 @@
 //! Computes the items of a path one at a time, so that a test for existence stops at the first.
 use super::tree::Node;
 use crate::{
-    Error, Json, Result, SqlState,
+    Error, Json, JsonKind, JsonView, Result, SqlState,
     data::numeric,
     error::error,
     functions::{Call, json::as_items},
 };
 use schema::data::Decimal;
-use std::sync::Arc;
 
 /// Why an evaluation ends early.
 pub(super) enum Stop {
@@ -53,7 +52,7 @@ impl Scope<'_> {
             return Ok(self
                 .operands(operand)?
                 .iter()
-                .any(|it| matches!(it, Json::Number(_))));
+                .any(|it| it.kind() == JsonKind::Number));
         }
 
         let mut is_found = false;
@@ -96,7 +95,7 @@ impl Scope<'_> {
     pub(super) fn operands(&self, node: &Node) -> Flow<Vec<Json>> {
         let mut items = self.items(node)?;
         if self.is_lax {
-            items = items.iter().flat_map(as_items).cloned().collect();
+            items = items.iter().flat_map(as_items).collect();
         }
         self.call.session.steps(items.len())?;
         Ok(items)
@@ -107,11 +106,11 @@ impl Scope<'_> {
         match node {
             Node::Document => visit(self.document),
             Node::Current => visit(self.current),
-            Node::LastIndex => visit(&number(self.last_index.into())),
+            Node::LastIndex => visit(&Json::number(&self.last_index.into())),
             Node::Literal(value) => visit(value),
             Node::Variable(name) => visit(&self.variable(name)?),
             Node::Predicate(predicate) => {
-                visit(&self.test(predicate)?.map_or(Json::Null, Json::Bool))
+                visit(&self.test(predicate)?.map_or_else(Json::null, Json::boolean))
             }
             Node::Access(start, accessors) => {
                 self.evaluate(start, &mut |item| self.follow(accessors, item, visit))
@@ -119,9 +118,11 @@ impl Scope<'_> {
             Node::Sign { is_minus, operand } => {
                 self.operands(operand)?
                     .iter()
-                    .try_for_each(|item| match item {
-                        Json::Number(value) if *is_minus => visit(&number(numeric::negate(value))),
-                        Json::Number(_) => visit(item),
+                    .try_for_each(|item| match item.view() {
+                        JsonView::Number(value) if *is_minus => {
+                            visit(&Json::number(&numeric::negate(&value.decimal())))
+                        }
+                        JsonView::Number(_) => visit(item),
                         _ => mismatch(
                             SqlState::JSON_NUMBER_NOT_FOUND,
                             "a sign in a JSON path needs a number",
@@ -131,19 +132,21 @@ impl Scope<'_> {
             Node::Arithmetic(operator, operands) => {
                 let left = self.operands(&operands[0])?;
                 let right = self.operands(&operands[1])?;
-                let ([Json::Number(left)], [Json::Number(right)]) = (&left[..], &right[..]) else {
+                let Some((left, right)) = single_number(&left).zip(single_number(&right)) else {
                     return mismatch(
                         SqlState::SINGLETON_JSON_ITEM_REQUIRED,
                         "an operator in a JSON path needs a single number on each side",
                     );
                 };
-                visit(&number(operator(left, right).map_err(Stop::Mismatch)?))
+                visit(&Json::number(
+                    &operator(&left, &right).map_err(Stop::Mismatch)?,
+                ))
             }
         }
     }
 
     fn variable(&self, name: &str) -> Result<Json> {
-        self.variables.get(name).cloned().ok_or_else(|| {
+        self.variables.get(name).ok_or_else(|| {
             error!(
                 UNDEFINED_OBJECT,
                 "could not find jsonpath variable \"{name}\""
@@ -152,8 +155,12 @@ impl Scope<'_> {
     }
 }
 
-pub(super) fn number(value: Decimal) -> Json {
-    Json::Number(Arc::new(value))
+/// Returns `None` unless the items are exactly one number.
+pub(super) fn single_number(items: &[Json]) -> Option<Decimal> {
+    match items {
+        [only] if let JsonView::Number(number) = only.view() => Some(number.decimal()),
+        _ => None,
+    }
 }
 
 pub(super) fn mismatch<T>(code: SqlState, message: impl std::fmt::Display) -> Flow<T> {

@@ -4,11 +4,11 @@ use super::{
     tree::{Accessor, Arithmetic, Comparison, LAST_LEVEL, Node, Path, Predicate},
 };
 use crate::{
-    Json, Result,
+    Json, JsonKind, Result,
     data::numeric::{self, Rounding},
     error::fail,
 };
-use std::{cmp::Ordering, sync::Arc};
+use std::cmp::Ordering;
 
 const MAX_PATH_BYTES: usize = 32 << 10;
 /// Each bracket, accessor and arithmetic operator is a level, and takes room on the stack.
@@ -124,10 +124,12 @@ impl Parser<'_> {
             Predicate::IsUnknown(Box::new(self.require_predicate(left)?))
         } else if self.tokens.eat("starts") {
             self.tokens.expect("with")?;
-            let prefix @ (Node::Variable(_) | Node::Literal(Json::String(_))) = self.primary()?
-            else {
-                return Err(self.tokens.unexpected());
-            };
+            let prefix = self.primary()?;
+            match &prefix {
+                Node::Variable(_) => {}
+                Node::Literal(literal) if literal.kind() == JsonKind::String => {}
+                _ => return Err(self.tokens.unexpected()),
+            }
             Predicate::StartsWith([self.require_value(left)?, prefix])
         } else if self.tokens.eat("like_regex") {
             Predicate::LikeRegex {
@@ -226,15 +228,15 @@ impl Parser<'_> {
         } else if self.open_subscripts > 0 && tokens.eat("last") {
             Node::LastIndex
         } else if tokens.eat("null") {
-            Node::Literal(Json::Null)
+            Node::Literal(Json::null())
         } else if let Some(truth) = tokens.choose(&[("true", true), ("false", false)]) {
-            Node::Literal(Json::Bool(truth))
+            Node::Literal(Json::boolean(truth))
         } else if tokens.peek().starts_with('"') {
-            Node::Literal(Json::String(tokens.string()?.into()))
+            Node::Literal(Json::string(&tokens.string()?))
         } else if tokens.peek().starts_with('(') {
             self.parenthesized()?
         } else {
-            Node::Literal(Json::Number(Arc::new(tokens.number()?)))
+            Node::Literal(Json::number(&tokens.number()?))
         })
     }
 

@@ -3,7 +3,7 @@ use super::{
     evaluation::{Flow, Scope, Stop},
     tree::{Comparison, Predicate},
 };
-use crate::{Json, Result, functions::regex::regexp_like};
+use crate::{Json, JsonView, Result, functions::regex::regexp_like};
 use std::cmp::Ordering;
 
 impl Scope<'_> {
@@ -35,9 +35,11 @@ impl Scope<'_> {
             Predicate::StartsWith([text, prefix]) => {
                 let texts = self.operands(text)?;
                 let prefix = self.items(prefix)?;
-                self.any(&texts, &|text| match (text, prefix.as_slice()) {
-                    (Json::String(text), [Json::String(prefix)]) => {
-                        Ok(Some(text.starts_with(&**prefix)))
+                self.any(&texts, &|text| match (text.view(), prefix.as_slice()) {
+                    (JsonView::String(text), [prefix])
+                        if let JsonView::String(prefix) = prefix.view() =>
+                    {
+                        Ok(Some(text.starts_with(prefix)))
                     }
                     _ => Ok(None),
                 })?
@@ -46,8 +48,8 @@ impl Scope<'_> {
                 text,
                 pattern,
                 flags,
-            } => self.any(&self.operands(text)?, &|text| match text {
-                Json::String(text) => {
+            } => self.any(&self.operands(text)?, &|text| match text.view() {
+                JsonView::String(text) => {
                     regexp_like(self.call, text, pattern, Some(flags.as_str())).map(Some)
                 }
                 _ => Ok(None),
@@ -96,6 +98,6 @@ fn compare(left: &Json, comparison: Comparison, right: &Json) -> Option<bool> {
     }
 
     // Null differs from all other items, but is neither less nor greater.
-    let has_null = matches!((left, right), (Json::Null, _) | (_, Json::Null));
+    let has_null = left.is_null() || right.is_null();
     has_null.then(|| comparison(Ordering::Less) && comparison(Ordering::Greater))
 }

@@ -3,20 +3,18 @@ use super::{
     scalars,
     shape::{Branch, Field, Shape, ShapeId, Shapes},
 };
-use query::{Json, Type, Value, Zone};
+use query::{Json, JsonKind, JsonView, Type, Value, Zone};
 use schema::{
     json::{Dialect, Writer},
     registry::Format,
 };
-use std::{fmt, sync::Arc};
+use std::fmt;
 
 /// Only a type that contains itself can reach it.
 const MAX_DEPTH: usize = 100;
 /// Unions try their branches in turn, also within each other. So many values may be tried, and one
 /// more for each byte of the row.
 const MAX_STEPS: usize = 1 << 16;
-
-type Members = [(Arc<str>, Json)];
 
 /// Why a schema cannot hold a value exactly.
 #[derive(Debug)]
@@ -100,26 +98,24 @@ impl<'a> Conformer<'a> {
         let shapes = self.shapes;
         let is_avro = shapes.format == Format::Avro;
 
-        match (&shapes[id], json) {
-            (Shape::Null, Json::Null) => self.out.push_str("null"),
+        match (&shapes[id], json.view()) {
+            (Shape::Null, JsonView::Null) => self.out.push_str("null"),
             // The encoders of the other formats know where a value may be absent.
-            (_, Json::Null) if !is_avro => self.out.push_str("null"),
+            (_, JsonView::Null) if !is_avro => self.out.push_str("null"),
             (Shape::Any | Shape::Document, _) => self.out.push_str(&text_of(json)),
-            (Shape::Recursive(record), Json::String(text)) => {
+            (Shape::Recursive(record), JsonView::String(text)) => {
                 let parsed = Json::parse(text).map_err(|_| self.mismatch(id, json))?;
                 return self.value_within_limits(*record, &parsed);
             }
             (Shape::Recursive(record), _) => return self.value_within_limits(*record, json),
             (Shape::Union(branches), _) => return self.union(id, branches, json),
-            (Shape::Record(fields), Json::Object { entries, .. }) => {
-                self.record(fields, entries)?;
-            }
-            (Shape::Map(values), Json::Object { entries, .. }) => self.map(*values, entries)?,
+            (Shape::Record(fields), JsonView::Object) => self.record(fields, json)?,
+            (Shape::Map(values), JsonView::Object) => self.map(*values, json)?,
             // Connect's converters write a map as a list of its entries.
-            (Shape::Map(_), Json::Array(_)) if !is_avro => self.out.push_str(&text_of(json)),
-            (Shape::Array(shape), Json::Array(items)) => self.array(*shape, items)?,
-            (Shape::Array(shape), Json::Object { entries, .. }) if self.is_entry(*shape) => {
-                self.array(*shape, &Vec::from_iter(entries.iter().map(entry_record)))?;
+            (Shape::Map(_), JsonView::Array) if !is_avro => self.out.push_str(&text_of(json)),
+            (Shape::Array(shape), JsonView::Array) => self.array(*shape, json.items())?,
+            (Shape::Array(shape), JsonView::Object) if self.is_entry(*shape) => {
+                self.array(*shape, json.entries().map(entry_record))?;
             }
             (Shape::Scalar(scalar), _) => {
                 let converted = scalars::convert(scalar, shapes.format, json);
@@ -139,35 +135,35 @@ impl<'a> Conformer<'a> {
         fields.iter().map(|it| &it.name).eq(["key", "value"])
     }
 
-    fn array(&mut self, shape: ShapeId, items: &[Json]) -> Result<(), Misfit> {
+    fn array(&mut self, shape: ShapeId, items: impl Iterator<Item = Json>) -> Result<(), Misfit> {
         self.out.push('[');
-        for (index, item) in items.iter().enumerate() {
+        for (index, item) in items.enumerate() {
             self.out.push_str(if index == 0 { "" } else { "," });
-            self.value(shape, item)?;
+            self.value(shape, &item)?;
         }
         self.out.push(']');
         Ok(())
     }
 
-    fn map(&mut self, values: ShapeId, entries: &Members) -> Result<(), Misfit> {
+    fn map(&mut self, values: ShapeId, object: &Json) -> Result<(), Misfit> {
         self.out.push('{');
-        for (key, json) in entries {
+        for (key, json) in object.entries() {
             self.key(key);
-            self.value(values, json).map_err(|it| it.within(key))?;
+            self.value(values, &json).map_err(|it| it.within(key))?;
         }
         self.out.push('}');
         Ok(())
     }
 
-    fn record(&mut self, fields: &[Field], members: &Members) -> Result<(), Misfit> {
+    fn record(&mut self, fields: &[Field], object: &Json) -> Result<(), Misfit> {
         let mut is_set = vec![false; fields.len()];
         self.out.push('{');
 
-        for (name, json) in members {
+        for (name, json) in object.entries() {
             // A member with a field's own spelling has the better claim to it.
             let found = self.shapes.find_field(fields, name).filter(|index| {
                 let own = &*fields[*index].name;
-                own == &**name || members.iter().all(|(other, _)| &**other != own)
+                own == name || object.entries().all(|(other, _)| other != own)
             });
             match found {
                 Some(index) if is_set[index] => {
@@ -175,17 +171,17 @@ impl<'a> Conformer<'a> {
                 }
                 Some(index) => {
                     is_set[index] = true;
-                    self.field(&fields[index], json)?;
+                    self.field(&fields[index], &json)?;
                 }
                 // A later version has added it, and nothing is lost.
-                None if self.shapes.format != Format::Json && matches!(json, Json::Null) => {}
+                None if self.shapes.format != Format::Json && json.is_null() => {}
                 None if self.shapes.format == Format::Avro => {
                     return Err(Misfit::new("the schema has no such field").within(name));
                 }
                 // It may be an additional property, or have a `json_name`. The encoder refuses others.
                 None => {
                     self.key(name);
-                    self.out.push_str(&text_of(json));
+                    self.out.push_str(&text_of(&json));
                 }
             }
         }
@@ -200,7 +196,7 @@ impl<'a> Conformer<'a> {
     }
 
     fn field(&mut self, field: &Field, json: &Json) -> Result<(), Misfit> {
-        if field.omits_null && matches!(json, Json::Null) {
+        if field.omits_null && json.is_null() {
             return Ok(());
         }
         self.key(&field.name);
@@ -223,16 +219,17 @@ impl<'a> Conformer<'a> {
 
         // The string "5" is a number only if no branch takes it as it is.
         let is_text =
-            |it: &&Branch| matches!(json, Json::String(_)) && shapes.may_hold(it.shape, Type::Text);
+            |it: &&Branch| json.kind() == JsonKind::String && shapes.may_hold(it.shape, Type::Text);
         let in_turn = branches.iter().filter(is_text);
         let in_turn = in_turn.chain(branches.iter().filter(|it| !is_text(it)));
         let named = named_branch(branches, json).filter(|_| has_choice);
+        let named = named.as_ref().map(|(branch, value)| (*branch, value));
 
         let start = self.out.len();
         let mut cause = None;
         for (branch, value) in named.into_iter().chain(in_turn.map(|it| (it, json))) {
             let is_null = branch.name == "null";
-            if is_null && !matches!(value, Json::Null) {
+            if is_null && !value.is_null() {
                 continue;
             }
             let is_wrapped = has_choice && !is_null && shapes.format == Format::Avro;
@@ -255,9 +252,9 @@ impl<'a> Conformer<'a> {
     }
 
     fn mismatch(&self, id: ShapeId, json: &Json) -> Misfit {
-        let found = match json {
-            Json::Array(_) => "an array".to_owned(),
-            Json::Object { .. } => "an object".to_owned(),
+        let found = match json.kind() {
+            JsonKind::Array => "an array".to_owned(),
+            JsonKind::Object => "an object".to_owned(),
             _ => format!("{:.80}", text_of(json)),
         };
         Misfit::new(format!(
@@ -268,28 +265,20 @@ impl<'a> Conformer<'a> {
 }
 
 /// Reads Avro's form `{"TYPE": value}`. A source also has the other branches there, each with null.
-fn named_branch<'a>(branches: &'a [Branch], json: &'a Json) -> Option<(&'a Branch, &'a Json)> {
-    let Json::Object { entries, .. } = json else {
-        return None;
-    };
+fn named_branch<'a>(branches: &'a [Branch], json: &Json) -> Option<(&'a Branch, Json)> {
     let find = |name: &str| {
         let has_short_name = |it: &&Branch| it.name.rsplit('.').next() == Some(name);
         let exact = branches.iter().find(|it| it.name == name);
         exact.or_else(|| branches.iter().find(has_short_name))
     };
 
-    let mut set = entries
-        .iter()
-        .filter(|(_, value)| !matches!(value, Json::Null));
+    let mut set = json.entries().filter(|(_, value)| !value.is_null());
     let (name, value) = set.next().filter(|_| set.next().is_none())?;
     Some((find(name)?, value))
 }
 
-fn entry_record((key, value): &(Arc<str>, Json)) -> Json {
-    Json::object(vec![
-        ("key".into(), Json::String(Arc::clone(key))),
-        ("value".into(), value.clone()),
-    ])
+fn entry_record((key, value): (&str, Json)) -> Json {
+    Json::object([("key", Json::string(key)), ("value", value)])
 }
 
 fn text_of(json: &Json) -> String {

@@ -5,7 +5,6 @@ use super::{
 };
 use query::{Column, Json, Type, Value, Zone, quote_identifier, to_json_text};
 use schema::{data::Decimal, registry::Format};
-use std::sync::Arc;
 
 #[derive(Debug)]
 pub(super) struct RowMapping {
@@ -118,11 +117,8 @@ impl RowMapping {
             }
             (Target::Whole(column), _) => conformer.value(root, &row[*column])?,
             _ => {
-                let names = self.columns.iter().map(|it| Arc::from(&*it.name));
-                conformer.value(
-                    root,
-                    &Json::object(names.zip(row.iter().cloned()).collect()),
-                )?;
+                let names = self.columns.iter().map(|it| &it.name);
+                conformer.value(root, &Json::object(names.zip(&row)))?;
             }
         }
         Ok(conformer.into_text())
@@ -199,11 +195,11 @@ fn only_column(shapes: &Shapes, columns: &[Column], optional: &[usize]) -> Resul
 /// Converts a value as `to_jsonb` does, so that columns and nested values take the same way.
 fn json_of(value: &Value, kind: Type) -> Result<Json, Misfit> {
     Ok(match value {
-        Value::Null => Json::Null,
-        Value::Bool(truth) => Json::Bool(*truth),
-        Value::Int(number) if kind.is_integer() => Json::Number(Decimal::from(*number).into()),
-        Value::Numeric(number) => Json::Number(Arc::clone(number)),
-        Value::Text(_) if kind != Type::Json => Json::String(value.as_str().into()),
+        Value::Null => Json::null(),
+        Value::Bool(truth) => Json::boolean(*truth),
+        Value::Int(number) if kind.is_integer() => Json::number(&Decimal::from(*number)),
+        Value::Numeric(number) => Json::number(number),
+        Value::Text(_) if kind != Type::Json => Json::string(value.as_str()),
         Value::Jsonb(document) => document.clone(),
         _ => Json::parse(&to_json_text(value, kind, &Zone::utc()))
             .map_err(|error| Misfit::new(error.message()))?,

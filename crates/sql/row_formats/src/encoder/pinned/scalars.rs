@@ -1,13 +1,13 @@
 //! Pure: converts a number, a text or a time for a field. Each conversion is exact, or gives `None`.
 use super::shape::{Digits, Scalar};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use query::{Json, Type, Value, Zone};
+use query::{Json, JsonView, Type, Value, Zone};
 use schema::{
     data::Decimal,
     json::{Dialect, Writer},
     registry::Format,
 };
-use std::{borrow::Cow, fmt::Display, ops::RangeInclusive};
+use std::{fmt::Display, ops::RangeInclusive};
 
 const SECOND_NANOS: i128 = 1_000_000_000;
 const DAY_NANOS: i128 = 86_400 * SECOND_NANOS;
@@ -20,15 +20,19 @@ const MAX_NUMBER_BYTES: usize = 100;
 /// Returns the JSON that the encoder of the format takes for a value.
 pub(super) fn convert(scalar: &Scalar, format: Format, json: &Json) -> Option<String> {
     let is_protobuf = format == Format::Protobuf;
-    Some(match (scalar, json) {
-        (Scalar::Boolean, Json::Bool(truth)) => truth.to_string(),
-        (Scalar::Text, Json::String(text)) => string_text(text),
-        (Scalar::Enum(symbols), Json::String(text)) if symbols.iter().any(|it| **it == **text) => {
+    Some(match (scalar, json.view()) {
+        (Scalar::Boolean, JsonView::Bool(truth)) => truth.to_string(),
+        (Scalar::Text, JsonView::String(text)) => string_text(text),
+        (Scalar::Enum(symbols), JsonView::String(text))
+            if symbols.iter().any(|it| **it == *text) =>
+        {
             string_text(text)
         }
-        (Scalar::OpenEnum, Json::String(name)) if name.parse::<i32>().is_err() => string_text(name),
+        (Scalar::OpenEnum, JsonView::String(name)) if name.parse::<i32>().is_err() => {
+            string_text(name)
+        }
         (Scalar::OpenEnum, _) => convert(&Scalar::INT, format, json)?,
-        (Scalar::Bytes, Json::String(text)) => {
+        (Scalar::Bytes, JsonView::String(text)) => {
             let bytes = bytes_of(text)?;
             let text = match format {
                 Format::Avro => bytes.into_iter().map(char::from).collect(),
@@ -37,33 +41,33 @@ pub(super) fn convert(scalar: &Scalar, format: Format, json: &Json) -> Option<St
             string_text(&text)
         }
 
-        (Scalar::Float | Scalar::Double, Json::String(text))
-            if matches!(&**text, "NaN" | "Infinity" | "-Infinity") =>
+        (Scalar::Float | Scalar::Double, JsonView::String(text))
+            if matches!(text, "NaN" | "Infinity" | "-Infinity") =>
         {
             string_text(text)
         }
         (Scalar::Integer(range), _) => {
-            let whole = integer_of(&*number_of(json)?)?;
+            let whole = integer_of(&number_of(json)?)?;
             range.contains(&whole).then(|| whole.to_string())?
         }
-        (Scalar::Float, _) => float_text::<f32>(&*number_of(json)?)?,
-        (Scalar::Double, _) => float_text::<f64>(&*number_of(json)?)?,
+        (Scalar::Float, _) => float_text::<f32>(&number_of(json)?)?,
+        (Scalar::Double, _) => float_text::<f64>(&number_of(json)?)?,
         (Scalar::Number, _) => number_of(json)?.to_plain_string(),
 
         // A source may leave these messages as they are.
         (
             Scalar::Decimal(_) | Scalar::Date | Scalar::Time(_) | Scalar::Timestamp(_),
-            Json::Object { .. },
+            JsonView::Object,
         ) if is_protobuf => Value::Jsonb(json.clone()).to_text(Type::Jsonb, &Zone::utc()),
-        (Scalar::Decimal(digits), _) => decimal_text(&*number_of(json)?, *digits, format)?,
+        (Scalar::Decimal(digits), _) => decimal_text(&number_of(json)?, *digits, format)?,
 
-        (Scalar::Date | Scalar::Time(_) | Scalar::Timestamp(_), Json::Number(count))
+        (Scalar::Date | Scalar::Time(_) | Scalar::Timestamp(_), JsonView::Number(count))
             if !is_protobuf =>
         {
-            integer_of(count)?.to_string()
+            integer_of(&count.decimal())?.to_string()
         }
-        (Scalar::Date, Json::String(text)) => date_text(text, format)?,
-        (Scalar::Time(unit), Json::String(text)) => {
+        (Scalar::Date, JsonView::String(text)) => date_text(text, format)?,
+        (Scalar::Time(unit), JsonView::String(text)) => {
             let nanos = nanos_of(text, Type::Time).filter(|it| *it < DAY_NANOS)?;
             if is_protobuf {
                 time_message(nanos)
@@ -71,7 +75,7 @@ pub(super) fn convert(scalar: &Scalar, format: Format, json: &Json) -> Option<St
                 count_of(nanos, *unit)?
             }
         }
-        (Scalar::Timestamp(unit), Json::String(text)) => {
+        (Scalar::Timestamp(unit), JsonView::String(text)) => {
             let nanos = nanos_of(text, Type::TimestampTz)
                 .filter(|it| DAYS.contains(&it.div_euclid(DAY_NANOS)))?;
             if is_protobuf {
@@ -100,15 +104,15 @@ fn bytes_of(text: &str) -> Option<Vec<u8>> {
 }
 
 /// Protobuf's JSON has its long numbers as strings.
-fn number_of(json: &Json) -> Option<Cow<'_, Decimal>> {
+fn number_of(json: &Json) -> Option<Decimal> {
     let is_plain = |text: &str| {
         text.bytes()
             .all(|it| it.is_ascii_digit() || b"-.".contains(&it))
     };
-    match json {
-        Json::Number(number) => Some(Cow::Borrowed(number)),
-        Json::String(text) if text.len() <= MAX_NUMBER_BYTES && is_plain(text) => {
-            text.parse().ok().map(Cow::Owned)
+    match json.view() {
+        JsonView::Number(number) => Some(number.decimal()),
+        JsonView::String(text) if text.len() <= MAX_NUMBER_BYTES && is_plain(text) => {
+            text.parse().ok()
         }
         _ => None,
     }

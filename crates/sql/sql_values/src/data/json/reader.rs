@@ -1,39 +1,42 @@
 //! Reads JSON with exact numbers, and finds the original text of members, which the type `json`
 //! keeps.
-use super::Json;
+use super::{
+    Json,
+    builder::{Container, JsonBuilder},
+    tape::Part,
+};
 use crate::{
     Error, Result,
     data::{input::MAX_ELEMENTS, numeric},
     error::{error, fail},
 };
 use schema::json::{self, Dialect, Token};
-use std::sync::Arc;
+use std::borrow::Cow;
 
 const MAX_DEPTH: usize = 200;
+/// A number of this length without an exponent is far from all limits of `numeric`.
+const SHORT_NUMBER_BYTES: usize = 38;
 
 impl Json {
     /// Reads a document.
     pub fn parse(text: &str) -> Result<Self> {
         let mut reader = Reader::new(text);
-        let json = reader.value(0)?;
+        reader.value(0)?;
         reader.read(|tokens| tokens.finish())?;
-        Ok(json)
+        Ok(reader.builder.finish())
     }
 
     /// Applies the limits of [`parse`](Self::parse) to a document that was put together from
     /// others.
     pub fn check_limits(&self) -> Result<()> {
-        self.count_values(&mut 0, 0)
+        count_values(self.part(), &mut 0, 0)
     }
+}
 
-    fn count_values(&self, count: &mut usize, depth: usize) -> Result<()> {
-        count_value(count, depth)?;
-        let mut members = self
-            .items()
-            .iter()
-            .chain(self.entries().iter().map(|entry| &entry.1));
-        members.try_for_each(|member| member.count_values(count, depth + 1))
-    }
+fn count_values(part: Part<'_>, count: &mut usize, depth: usize) -> Result<()> {
+    count_value(count, depth)?;
+    part.members()
+        .try_for_each(|member| count_values(member, count, depth + 1))
 }
 
 fn count_value(count: &mut usize, depth: usize) -> Result<()> {
@@ -54,7 +57,7 @@ pub fn members(text: &str) -> Result<Vec<(String, &str)>> {
     if text.trim_ascii_start().starts_with(['{', '[']) {
         let mut reader = Reader::new(text);
         let start = reader.read(|tokens| tokens.token())?;
-        reader.container(&start, 0, &mut |key, _, text| {
+        reader.container(&start, 0, &mut |key, text| {
             members.push((key.to_owned(), text));
         })?;
     }
@@ -66,6 +69,7 @@ struct Reader<'a> {
     text: &'a str,
     tokens: json::Reader<'a>,
     elements: usize,
+    builder: JsonBuilder,
 }
 
 impl<'a> Reader<'a> {
@@ -74,62 +78,74 @@ impl<'a> Reader<'a> {
             text,
             tokens: json::Reader::from_text(text, &Dialect::STANDARD),
             elements: 0,
+            builder: JsonBuilder::default(),
         }
     }
 
-    fn value(&mut self, depth: usize) -> Result<Json> {
+    fn value(&mut self, depth: usize) -> Result<()> {
         count_value(&mut self.elements, depth)?;
-        Ok(match self.read(|tokens| tokens.token())? {
-            Token::Null => Json::Null,
-            Token::Boolean(value) => Json::Bool(value),
-            Token::String(text) => Json::String(without_nul(&text)?.into()),
+        match self.read(|tokens| tokens.token())? {
+            Token::Null => self.builder.null(),
+            Token::Boolean(truth) => self.builder.boolean(truth),
+            Token::String(text) => self.builder.string(&without_nul(text)?),
+            Token::Number(digits) if is_printed_form(digits) => self.builder.digits(digits),
             Token::Number(digits) => {
                 let number = numeric::parse(digits)?;
                 // A short exponent can make a long number.
                 self.elements += numeric::heap_bytes(&number) / 64;
-                Json::Number(Arc::new(number))
+                self.builder.number(&number);
             }
-            Token::Array => {
-                let mut items = Vec::new();
-                self.container(&Token::Array, depth, &mut |_, value, _| items.push(value))?;
-                Json::Array(items.into())
+            start @ (Token::Array | Token::Object) => {
+                self.container(&start, depth, &mut |_, _| {})?;
             }
-            Token::Object => {
-                let mut entries = Vec::new();
-                self.container(&Token::Object, depth, &mut |key, value, _| {
-                    entries.push((key.into(), value));
-                })?;
-                Json::object(entries)
-            }
-        })
+        }
+        Ok(())
     }
 
-    /// Reads the members up to the closing bracket. `member` gets the key, the value and its
-    /// original text.
+    /// Reads the members up to the closing bracket. `visit` gets the key and the original text of
+    /// each.
     fn container(
         &mut self,
         start: &Token<'_>,
         depth: usize,
-        member: &mut dyn FnMut(&str, Json, &'a str),
+        visit: &mut impl FnMut(&str, &'a str),
     ) -> Result<()> {
+        let container = match start {
+            Token::Object => Container::Object,
+            _ => Container::Array,
+        };
+        let open = self.builder.open();
+
         let mut is_first = true;
-        loop {
-            let key = match start {
-                Token::Object => self.read(|tokens| tokens.key(&mut is_first))?,
-                _ => self
-                    .read(|tokens| tokens.element(&mut is_first))?
-                    .then(Default::default),
-            };
-            let Some(key) = key else { return Ok(()) };
-            let key = without_nul(&key)?;
+        while let Some(key) = self.next_key(container, &mut is_first)? {
+            let key = without_nul(key)?;
+            self.builder.key(&key);
 
             let offset = self.tokens.position();
-            let value = self.value(depth + 1)?;
-            member(
-                key,
-                value,
+            self.value(depth + 1)?;
+            visit(
+                &key,
                 self.text[offset..self.tokens.position()].trim_ascii_start(),
             );
+        }
+
+        self.builder.close(open, container);
+        Ok(())
+    }
+
+    /// Returns `None` at the end of the container. The keys in an array are empty.
+    #[inline]
+    fn next_key(
+        &mut self,
+        container: Container,
+        is_first: &mut bool,
+    ) -> Result<Option<Cow<'a, str>>> {
+        match container {
+            Container::Object | Container::Struct => self.read(|tokens| tokens.key(is_first)),
+            Container::Array => {
+                let has_element = self.read(|tokens| tokens.element(is_first))?;
+                Ok(has_element.then(Cow::default))
+            }
         }
     }
 
@@ -149,8 +165,20 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn without_nul(text: &str) -> Result<&str> {
-    if text.contains('\0') {
+/// Whether `numeric` prints a number of JSON as it is written. It prints zero without a sign.
+#[inline]
+fn is_printed_form(digits: &str) -> bool {
+    let is_negative_zero = digits
+        .strip_prefix('-')
+        .is_some_and(|rest| rest.bytes().all(|it| matches!(it, b'0' | b'.')));
+    let has_exponent = digits.bytes().any(|it| matches!(it, b'e' | b'E'));
+    digits.len() <= SHORT_NUMBER_BYTES && !has_exponent && !is_negative_zero
+}
+
+/// Only an escape can give a zero byte, and a string with an escape is not borrowed.
+#[inline]
+fn without_nul(text: Cow<'_, str>) -> Result<Cow<'_, str>> {
+    if matches!(&text, Cow::Owned(text) if text.contains('\0')) {
         fail!(
             UNTRANSLATABLE_CHARACTER,
             "\\u0000 cannot be converted to text"

@@ -80,7 +80,7 @@ pub fn form_as_json(content: &[u8]) -> Result<Bytes> {
     let mut members = Vec::new();
     for field in form.split('&').filter(|it| !it.is_empty()) {
         let (name, value) = field.split_once('=').unwrap_or((field, ""));
-        members.push((decode(name)?, Json::String(decode(value)?.into())));
+        members.push((decode(name)?, Json::string(&decode(value)?)));
     }
     Ok(grouped_object(members).to_string().into())
 }
