@@ -10,6 +10,7 @@
 mod batches;
 mod codecs;
 mod credentials;
+mod documents;
 mod file_formats;
 mod input;
 mod messages;
@@ -24,6 +25,7 @@ pub use codecs::{gzip, lz4, snappy, zstd};
 pub use connectors::cdc::fuzz::{binlog, column_text, pgoutput};
 pub use connectors::mongodb::fuzz::bson;
 pub use credentials::{certificate, json_web_token, key_store};
+pub use documents::jsonb;
 pub use file_formats::{file_avro, file_csv, file_json, file_orc};
 pub use messages::{
     every_record, every_request, every_response, frame, header, missing_requests, primitives,
@@ -149,6 +151,11 @@ pub const TARGETS: &[Target] = &[
         name: "json_web_token",
         run: json_web_token,
         seeds: credentials::token_parts,
+    },
+    Target {
+        name: "jsonb",
+        run: jsonb,
+        seeds: documents::seeds,
     },
     Target {
         name: "key_store",
