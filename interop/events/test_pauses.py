@@ -34,14 +34,36 @@ def test_sinks_pause_and_go_on_at_their_positions(dev, tmp_path):
         until("the pause", lambda: states() == ["paused", "paused"])
         dev.produce("held", [json.dumps({"id": 2})])
         dev.query("FLUSH")
-        for statement in ("FLUSH held_out", f"CREATE OR REPLACE {into_kafka}"):
-            with pytest.raises(psycopg.Error, match="is paused"):
-                dev.query(statement)
+        dev.query(f"CREATE OR REPLACE {into_kafka.replace('SELECT id', 'SELECT id * 10 AS id')}")
+        with pytest.raises(psycopg.Error, match="is paused"):
+            dev.query("FLUSH held_out")
     finally:
         dev.query("RESUME ALL")
 
     until("the end of the pause", lambda: "paused" not in states())
     deliver()
-    assert values(read(dev.addresses["kafka"], "held_out")) == [{"id": 1}, {"id": 2}]
+    assert values(read(dev.addresses["kafka"], "held_out")) == [{"id": 1}, {"id": 20}]
     with closing(sqlite3.connect(tmp_path / "copy")) as target:
         assert target.execute("SELECT id FROM held ORDER BY id").fetchall() == [(1,), (2,)]
+
+
+def test_a_paused_sink_of_upserts_is_replaced_and_stays_paused(dev):
+    def sink(total):
+        query = f"SELECT id, {total} AS n FROM tallied GROUP BY id"
+        return f"SINK tallies FROM ({query}) INTO KAFKA (topic = 'tallies')"
+
+    dev.query("CREATE TABLE tallied (id int, v int)")
+    dev.query("INSERT INTO tallied VALUES (1, 5), (1, 7)")
+    dev.query(f"CREATE {sink('min(v)')}")
+    dev.query("FLUSH tallies")
+
+    dev.query("PAUSE ALL")
+    try:
+        dev.query(f"CREATE OR REPLACE {sink('sum(v)')}")
+        with pytest.raises(psycopg.Error, match="is paused"):
+            dev.query("FLUSH tallies")
+    finally:
+        dev.query("RESUME ALL")
+
+    dev.query("FLUSH tallies")
+    assert values(read(dev.addresses["kafka"], "tallies"))[-1]["n"] == 12

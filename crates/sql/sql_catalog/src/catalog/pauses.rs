@@ -24,6 +24,13 @@ impl Objects {
         })
     }
 
+    /// Returns the generations of the sinks that `PAUSE ALL` holds. Their replacements are not among
+    /// them, because those write nothing before the swap.
+    pub fn paused_sinks(&self) -> impl Iterator<Item = &Definition> {
+        let sinks = self.relations.values().filter(|it| it.is_paused_sink());
+        sinks.filter_map(|it| it.definition())
+    }
+
     /// Whether its generation or its replacement pauses.
     pub fn is_paused(&self, view: &Relation) -> bool {
         view.definitions()

@@ -572,6 +572,13 @@ impl Catalog {
                 view.is_paused |= must_wait;
             }
         }
+
+        // A paused sink still ends its epoch, because a replacement or a file waits for that.
+        for paused in self.objects.paused_sinks() {
+            for view in all.iter_mut().filter(|it| !it.is_draining) {
+                view.is_paused |= view.definition.is_same_generation(paused);
+            }
+        }
         all
     }
 }
@@ -593,8 +600,7 @@ fn wanted_view(view: &Relation, definition: Arc<Definition>, role: ViewRole) -> 
     };
     // A sink of events must end its epoch before its replacement goes on from there.
     let must_drain = is_draining && view.awaited_input().is_none();
-    let is_held = view.is_paused_sink() && role == ViewRole::Publishing;
-    let is_paused = (is_held || view.awaited_by(query).is_some()) && !must_drain;
+    let is_paused = view.awaited_by(query).is_some() && !must_drain;
 
     WantedView {
         name: view.full_name().to_string(),

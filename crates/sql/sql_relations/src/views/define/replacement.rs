@@ -18,7 +18,14 @@ impl MaterializedViews {
     pub fn until_ready<'a>(&'a self, next: &'a Definition) -> BoxFuture<'a, Result<Definition>> {
         Box::pin(async move {
             if !next.plan.emits() {
-                Box::pin(self.wait(next, Goal::Built)).await?;
+                let built = Box::pin(self.wait(next, Goal::Built)).await;
+
+                // That of a paused sink stops at once if somebody else makes the swap first.
+                let engine = self.context.engine.current();
+                let mut paused = engine.objects().paused_sinks();
+                if !paused.any(|it| it.is_same_generation(next)) {
+                    built?;
+                }
                 return Ok(next.clone());
             }
 
@@ -41,7 +48,7 @@ impl MaterializedViews {
                 let has_stopped = has_no_members(&self.context, running).await?;
                 let progress = Progress::stable(&self.context, running).await?;
                 if !progress.is_drained(running) {
-                    self.current(running)?.check()?;
+                    self.current(running)?.check_intact()?;
                 } else if has_stopped {
                     let mut ready = next.clone();
                     let (DefinitionKind::Events { output, .. }

@@ -146,12 +146,8 @@ impl Generation {
     /// Whether it belongs to a sink that a person has paused.
     pub(crate) fn is_paused_sink(&self) -> bool {
         let engine = self.context.engine.current();
-        let mut sinks = engine
-            .objects()
-            .relations
-            .values()
-            .filter(|it| it.is_paused_sink());
-        sinks.any(|it| it.definition().is_some_and(|own| own.id == self.view.id))
+        let mut paused = engine.objects().paused_sinks();
+        paused.any(|it| it.is_same_generation(&self.view))
     }
 
     /// Returns what it waits for, although it has not failed.
@@ -171,7 +167,11 @@ impl Generation {
             let message = format!("the sink into the topic {} is paused", self.view.topic);
             return Err(Error::new(NOT_READY, message).with_hint("Run RESUME ALL."));
         }
+        self.check_intact()
+    }
 
+    /// The same, but a paused sink passes.
+    pub(crate) fn check_intact(&self) -> Result<()> {
         let awaited = self.awaited_input().map(|it| waiting_reason(&it));
         let Some(reason) = awaited
             .or_else(|| self.failure())

@@ -54,12 +54,6 @@ impl Editor<'_> {
             }
             Some(old) => {
                 self.require_manager(&old)?;
-                // The statement would wait for a handover that cannot come.
-                if old.is_paused_sink() {
-                    let message = format!("the sink {} is paused", create.name);
-                    return Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message)
-                        .with_hint("Run RESUME ALL first."));
-                }
                 Relation {
                     query: new.query,
                     ..old.unplanned()

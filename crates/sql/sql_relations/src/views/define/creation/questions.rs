@@ -34,7 +34,7 @@ impl ViewCreator<'_> {
                 discarded_totals_ms: (self.context.environment)
                     .within_deadline(DISCARDED_TOTALS_MS, Deadline::discarded_totals_ms),
                 extents,
-                previous_runs: running.is_some_and(|it| it.check().is_ok()),
+                previous_runs: running.is_some_and(|it| it.check_intact().is_ok()),
                 answers,
             };
 
