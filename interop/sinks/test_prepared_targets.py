@@ -183,6 +183,26 @@ def test_a_generated_column_is_left_to_the_target(dev, target, name):
     assert [int(row["twice"]) for row in target.read(name)] == [4]
 
 
+def test_a_rename_does_not_end_an_exception(dev, name):
+    execute(
+        dev,
+        f"CREATE SCHEMA {name}",
+        f"CREATE TABLE {name}.shown (id int PRIMARY KEY)",
+        f"CREATE TABLE {name}.tokens (id int PRIMARY KEY)",
+        f"CREATE MATERIALIZED VIEW {name}.counts AS SELECT count(*) FROM {name}.tokens",
+    )
+    exceptions = "EXCEPT TABLES (tokens, counts, tickets)"
+    dev.query(f"CREATE SINK {name} FROM SCHEMA {name} {exceptions} INTO {Sqlite().into}")
+
+    for relation in (f"TABLE {name}.tokens", f"MATERIALIZED VIEW {name}.counts"):
+        with pytest.raises(psycopg.Error, match="would deliver it under its new name"):
+            dev.query(f"ALTER {relation} RENAME TO other")
+
+    dev.query(f"ALTER TABLE {name}.tokens RENAME TO tickets")
+    assert results(dev, name) == {"shown": "equal"}
+    assert "drop that copy" in str(notices(dev, f"ALTER TABLE {name}.shown RENAME TO seen"))
+
+
 def test_a_sink_leaves_tables_out(dev, postgres, name, tmp_path):
     tables = "".join(f"CREATE TABLE {name}.{it} (id int PRIMARY KEY);" for it in ["a", '"B"'])
     into = f"JDBC (url = '{postgres.url}', schema = '{name}', triggers = 'skip')"

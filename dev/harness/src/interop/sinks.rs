@@ -14,13 +14,14 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
     let policies = "test_alterations.py::test_policies_and_grants_stay";
     let triggers = "test_prepared_targets.py::test_skipped_triggers_and_foreign_keys_do_not_act";
+    let rename = "test_prepared_targets.py::test_a_rename_does_not_end_an_exception";
     let outage = "test_transactions.py::test_tables_go_on_together_after_an_outage";
     let commit = "test_transactions.py::test_all_tables_wait_for_a_refused_commit";
     let constraint = "test_alterations.py::test_a_constraint_that_cannot_stay_stops_the_table";
     let totals = "test_shared_tables.py::test_totals_leave_other_rows_and_columns_alone[Sqlite]";
     let events = "test_shared_tables.py::test_events_take_the_option_decimals";
     for test in [
-        policies, triggers, outage, commit, constraint, totals, events,
+        policies, triggers, rename, outage, commit, constraint, totals, events,
     ] {
         pytest::check(session, &mut python(session.tools), test);
     }

@@ -53,7 +53,8 @@ pub enum Role {
     /// It delivers the tables and materialized views of a schema, also later ones.
     SchemaSink {
         input: String,
-        /// The names of those that it leaves out, also after their database has renamed them. Release 0.4.0 ignores them.
+        /// The names of those that it leaves out, also after their database has renamed them.
+        /// Release 0.4.0 ignores them.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         except: BTreeSet<String>,
     },

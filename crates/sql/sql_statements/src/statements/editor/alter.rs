@@ -1,10 +1,13 @@
 //! Changes the names, owners and comments of schemas and views.
 use super::{Editor, require_column, require_kind, unsupported};
+use crate::statements::connectors::may_see;
+use postgres_wire::codes;
 use query::{
-    Result,
+    Error, Result,
     definition::{Alteration, Kind, Name, TEMPORARY},
+    quote_identifier,
 };
-use sql_catalog::catalog::relation::Relation;
+use sql_catalog::catalog::{connectors::Role, relation::Relation};
 use std::sync::Arc;
 
 impl Editor<'_> {
@@ -40,6 +43,7 @@ impl Editor<'_> {
         match alteration {
             Alteration::Rename(name) => {
                 self.claim(&view.schema, name)?;
+                self.check_rename_for_sinks(&view, name)?;
                 self.objects.leave_ksql(&mut view);
                 view.name.clone_from(name);
             }
@@ -92,6 +96,45 @@ impl Editor<'_> {
             }
         }
         self.objects.put(view);
+        Ok(())
+    }
+
+    /// The sink of a schema knows its relations by their names. An exception cannot follow a rename,
+    /// because the sink's file would end it again with its next deployment.
+    fn check_rename_for_sinks(&mut self, view: &Relation, new_name: &str) -> Result<()> {
+        if !view.is_deliverable() {
+            return Ok(());
+        }
+
+        let old_name = view.full_name();
+        for sink in self.objects.sinks() {
+            let except = match &sink.role {
+                Role::SchemaSink { input, except } if *input == view.schema => except,
+                _ => continue,
+            };
+            let subject = if may_see(self.scope, sink)? {
+                format!("the sink {}", sink.full_name())
+            } else {
+                "a sink of its schema".to_owned()
+            };
+
+            if !except.contains(&view.name) {
+                self.warnings.push(format!(
+                    "{subject} no longer updates its copy of {old_name} under that name; drop that \
+                     copy, unless another relation takes the name"
+                ));
+            } else if !except.contains(new_name) {
+                let message = format!(
+                    "{subject} leaves {old_name} out, and would deliver it under its new name"
+                );
+                let hint = format!(
+                    "First create that sink again, with {} in its EXCEPT TABLES too.",
+                    quote_identifier(new_name)
+                );
+                let code = codes::DEPENDENT_OBJECTS_STILL_EXIST;
+                return Err(Error::new(code, message).with_hint(hint));
+            }
+        }
         Ok(())
     }
 }
