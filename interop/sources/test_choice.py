@@ -7,6 +7,7 @@ from contextlib import closing
 import pytest
 from stage import assert_same
 from test_traces import paused
+from test_transfers import iceberg_rows
 
 from suitekit.processes import run
 from suitekit.servers import MAINSTEM
@@ -231,6 +232,34 @@ def test_a_sink_follows_renamed_tables(source, tmp_path):
         assert [name for (name,) in names if not name.startswith("_mainstem_")] == ["goods"]
         assert target.execute("SELECT id FROM goods").fetchall() == [(2,)]
     sql.run(f"DROP SINK {sink}")
+
+
+def test_a_rename_empties_a_lake_and_stops_files(pg, tmp_path):
+    sql, name = pg.platform, pg.name
+    pg.run("CREATE TABLE items (id int PRIMARY KEY); INSERT INTO items VALUES (1), (2)")
+    pg.create()
+    targets = {
+        f"{name}_lake": f"ICEBERG (warehouse = '{tmp_path}/lake', interval_ms = 100)",
+        f"{name}_files": f"FILES (url = '{tmp_path}/files', interval_ms = 100)",
+    }
+    for sink, into in targets.items():
+        sql.run(f"CREATE SINK {sink} FROM SCHEMA {name} INTO {into}")
+        sql.run(f"FLUSH {sink}")
+
+    pg.run("ALTER TABLE items RENAME TO goods; DELETE FROM goods WHERE id = 1")
+    until("goods", lambda: not sql.error(f"TABLE {name}.goods"))
+    pg.flush()
+
+    sql.run(f"FLUSH {name}_lake")
+    assert iceberg_rows(tmp_path / "lake" / name / "goods", ["id"]) == [("2",)]
+    assert iceberg_rows(tmp_path / "lake" / name / "items", ["id"]) == []
+
+    until("the stop", lambda: "keeps deleted rows" in str(sql.run(f"SHOW SINK {name}_files")))
+    sql.run(f"REFRESH SINK {name}_files TABLE goods")
+    sql.run(f"FLUSH {name}_files")
+    assert list((tmp_path / "files").glob("goods/**/*.json"))
+    for sink in targets:
+        sql.run(f"DROP SINK {sink}")
 
 
 def test_a_publication_chooses_columns_and_rows(pg):

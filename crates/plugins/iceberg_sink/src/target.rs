@@ -19,6 +19,7 @@ use connect_api::{
 };
 use copy::TableCopy;
 use file_io::blocking::Blocking;
+use state::State;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::mpsc;
 
@@ -53,13 +54,14 @@ impl Target {
     ) -> Step<'a, Result<T>> {
         let name = table.name.clone();
         Box::pin(self.0.run(move |tables| {
-            let copy = tables
-                .open
-                .get_mut(&name)
-                .ok_or_else(|| Error::retriable("the table is not open"))?;
-            step(copy, &tables.plan)
+            step(opened(&mut tables.open, &name)?, &tables.plan)
         }))
     }
+}
+
+fn opened<'a>(open: &'a mut BTreeMap<String, TableCopy>, name: &str) -> Result<&'a mut TableCopy> {
+    open.get_mut(name)
+        .ok_or_else(|| Error::retriable("the table is not open"))
 }
 
 impl Tables {
@@ -86,6 +88,25 @@ impl Tables {
         Ok(bookmark)
     }
 
+    /// Empties the copies that a table has under its former names, which would keep deleted rows.
+    /// They lose their bookmarks, so each is filled again if a table gets its name.
+    fn empty_former_copies(&mut self, layout: &TableLayout) -> Result<()> {
+        for former in &layout.former_names {
+            let name = iceberg_table_name(&self.namespace, former);
+            let stored = State::load(&self.plan, &name)?.filter(|it| {
+                it.layout.owner == layout.owner
+                    && it.layout.name == *former
+                    && it.bookmark.is_some()
+            });
+            let Some(stored) = stored else { continue };
+
+            self.open.remove(former);
+            let index = self.new_index()?;
+            TableCopy::open(&self.plan, &name, &stored.layout, index)?.empty(&self.plan)?;
+        }
+        Ok(())
+    }
+
     fn new_index(&mut self) -> Result<Index> {
         let store = match self.index_store.take() {
             Some(store) => store,
@@ -106,10 +127,12 @@ impl TableTarget for Target {
         table: &'a TableLayout,
         _: CopyReason,
     ) -> Step<'a, Result<CopyMode>> {
-        self.in_round(table, |copy, _| {
-            copy.begin_replacement();
+        let layout = table.clone();
+        Box::pin(self.0.run(move |tables| {
+            tables.empty_former_copies(&layout)?;
+            opened(&mut tables.open, &layout.name)?.begin_replacement();
             Ok(CopyMode::Replace)
-        })
+        }))
     }
 
     fn write<'a>(

@@ -20,6 +20,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "test_key_order.py::test_each_kind_of_key_is_copied_whole",
         "test_alterations.py::test_a_source_goes_on_with_another_password",
         "test_choice.py::test_a_sink_follows_renamed_tables",
+        "test_choice.py::test_a_rename_empties_a_lake_and_stops_files",
         "test_families.py::test_a_member_skips_an_unreadable_row_as_a_view_does_alone",
     ] {
         check(session, tests);

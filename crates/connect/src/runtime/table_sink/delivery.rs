@@ -332,7 +332,13 @@ impl Delivery {
 
     pub(super) async fn aim(&mut self, session: &Session, inputs: &mut Inputs) -> Result<Aim> {
         let state = inputs.state(&self.relation).await?;
-        let input = match self.input.take().filter(|it| it.describes(state.as_ref())) {
+        // A target must not act on a former name that another table has taken since.
+        let former_names = inputs.former_names_in_target(&self.relation);
+        let is_current = |it: &Arc<Input>| {
+            it.describes(state.as_ref()) && it.layout.former_names == former_names
+        };
+
+        let input = match self.input.take().filter(is_current) {
             Some(known) => known,
             None => {
                 self.backlog = None;

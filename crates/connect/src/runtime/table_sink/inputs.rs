@@ -352,7 +352,7 @@ impl Inputs {
     }
 
     /// Leaves out a name that another table has taken, whose copy must stay.
-    fn former_names_in_target(&self, relation: &Relation) -> Vec<String> {
+    pub(super) fn former_names_in_target(&self, relation: &Relation) -> Vec<String> {
         let Some(directory) = self.directory_of(relation) else {
             return Vec::new();
         };

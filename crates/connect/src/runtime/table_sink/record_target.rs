@@ -86,6 +86,10 @@ pub(super) fn unreadable() -> Error {
     )
 }
 
+fn partition_of(table: &str) -> SourcePartition {
+    document([("table", table.into())]).into()
+}
+
 impl RecordTarget {
     pub(super) fn open<'a>(
         shared: &'a Arc<WorkerContext>,
@@ -166,9 +170,33 @@ impl RecordTarget {
         })
     }
 
+    /// Nothing can move or empty what was delivered under a former name. So the table stops until a
+    /// person asks for its copy.
+    async fn leave_former_names(&mut self, table: &TableLayout, reason: CopyReason) -> Result<()> {
+        for former in &table.former_names {
+            // Alerts leave no copy behind.
+            if !self.stored.contains_key(former) || self.kind == RecordKind::Alerts {
+                continue;
+            }
+            if reason != CopyReason::Refresh {
+                let message = format!(
+                    "its database has renamed it, so {former} in the target gets no more changes, \
+                     and keeps deleted rows; remove that from the target"
+                );
+                return Err(Error::new(message).without_restart());
+            }
+
+            let removal = vec![(partition_of(former), None)];
+            self.shared.offsets.write(&self.connector, removal).await?;
+            self.stored.remove(former);
+            self.channels.remove(former);
+            self.inherited.insert(former.clone());
+        }
+        Ok(())
+    }
+
     async fn store(&mut self, state: Stored) -> Result<()> {
-        let partition: SourcePartition =
-            document([("table", state.layout.name.as_str().into())]).into();
+        let partition = partition_of(&state.layout.name);
         let offset = document([("state", serde_json::json!(state).to_string().into())]);
         self.shared
             .offsets
@@ -290,7 +318,8 @@ impl TableTarget for RecordTarget {
             }
 
             // After a migration all rows are sent with their new columns, but none of them is new.
-            let state = self.state(table);
+            let mut state = self.state(table);
+            state.layout.former_names.clone_from(&table.former_names);
             let has_columns = state.layout == *table || self.kind == RecordKind::Alerts;
             Ok(state
                 .bookmark
@@ -304,6 +333,8 @@ impl TableTarget for RecordTarget {
         reason: CopyReason,
     ) -> Step<'a, Result<CopyMode>> {
         Box::pin(async move {
+            self.leave_former_names(table, reason).await?;
+
             let mode = self.copy_mode(&table.name)?;
             let mut state = self.state(table);
             let loss = state.loss.take();

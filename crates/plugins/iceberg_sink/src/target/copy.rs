@@ -123,6 +123,12 @@ impl TableCopy {
         self.is_replacement = true;
     }
 
+    /// Commits a snapshot without rows, and without a bookmark.
+    pub(super) fn empty(mut self, plan: &Plan) -> Result<()> {
+        self.begin_replacement();
+        self.commit(plan, None)
+    }
+
     pub(super) fn write(
         &mut self,
         plan: &Plan,

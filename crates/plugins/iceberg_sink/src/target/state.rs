@@ -26,6 +26,16 @@ impl State {
         serde_json::from_str(metadata.property(PROPERTY)?).ok()
     }
 
+    /// Returns `None` if no table has this name, or no sink has written it.
+    pub(super) fn load(plan: &Plan, name: &str) -> Result<Option<Self>> {
+        if catalog::check_name(name, &*plan.catalog).is_err() {
+            return Ok(None);
+        }
+
+        let table = Table::load(&plan.catalog, name, &plan.options(name).branch)?;
+        Ok(table.and_then(|it| Self::read(it.metadata())))
+    }
+
     /// Returns the state of a table, unless that is somebody else's.
     pub(super) fn of_own(table: &Table, is_own: impl Fn(&str) -> bool) -> Result<Self> {
         let owner = match Self::read(table.metadata()) {
