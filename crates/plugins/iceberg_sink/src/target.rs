@@ -53,9 +53,10 @@ impl Target {
         step: impl FnOnce(&mut TableCopy, &Plan) -> Result<T> + Send + 'static,
     ) -> Step<'a, Result<T>> {
         let name = table.name.clone();
-        Box::pin(self.0.run(move |tables| {
-            step(opened(&mut tables.open, &name)?, &tables.plan)
-        }))
+        Box::pin(
+            self.0
+                .run(move |tables| step(opened(&mut tables.open, &name)?, &tables.plan)),
+        )
     }
 }
 
