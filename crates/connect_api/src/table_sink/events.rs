@@ -5,7 +5,7 @@ use crate::Error;
 use client::TopicPartition;
 
 /// Some events of one partition, in their order.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct EventBatch<'a> {
     /// Where they were read.
     pub partition: &'a TopicPartition,
@@ -19,6 +19,7 @@ pub struct EventBatch<'a> {
 }
 
 /// One event of an [`EventBatch`].
+#[derive(Debug)]
 pub struct TargetEvent {
     /// Its offset in the partition.
     pub offset: i64,
@@ -29,6 +30,7 @@ pub struct TargetEvent {
 }
 
 /// Why a target has taken no event of a batch.
+#[derive(Debug)]
 pub enum AppendError {
     /// The values of one of them do not fit.
     Refused(Error),
