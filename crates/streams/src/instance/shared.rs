@@ -46,6 +46,8 @@ pub(crate) struct Shared {
     pub(crate) topology: Topology,
     pub(crate) tuning: Tuning,
     pub(crate) producer: ConnectedClient<producer::Config>,
+    /// Set if the batches of stream threads may grow beyond `batch.size`.
+    pub(crate) max_batch_bytes: Option<usize>,
     /// Reads the inputs of tasks. Its connections also serve the membership in the group.
     pub(crate) main: ConnectedClient<consumer::Config>,
     pub(crate) restore: ConnectedClient<consumer::Config>,
@@ -87,6 +89,7 @@ impl Shared {
                 cluster,
                 admin,
                 producer,
+                max_batch_bytes,
                 main,
                 restore,
                 global,
@@ -159,6 +162,7 @@ impl Shared {
                 cluster: connector.connect(producer.cluster).await?,
                 config: producer.config,
             },
+            max_batch_bytes,
             main: ConnectedClient {
                 cluster: connector.connect(main.cluster).await?,
                 config: main.config,

@@ -56,6 +56,9 @@ impl Channel {
                 ..shared.producer.config.clone()
             },
         );
+        if let Some(bytes) = shared.max_batch_bytes {
+            producer.allow_batches_up_to(bytes);
+        }
         if let Some(further) = &shared.tuning.compressed_topics {
             producer.use_topic_codecs(internal_codecs(shared, further));
         }

@@ -23,6 +23,13 @@ pub(super) const CONSUMER_PREFIXES: [&str; 4] = [
 /// Others wait this long for the end of a dead instance's transaction.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// As in Kafka Streams. It is also the default commit interval of transactions, so their records
+/// usually wait for a full batch or for the commit.
+const LINGER: Duration = Duration::from_millis(100);
+/// Nobody reads the records of a transaction before its commit, and each request costs the broker a
+/// sync. So its batches may grow to this size.
+const TRANSACTION_BATCH_BYTES: usize = 512 << 10;
+
 /// The default memory for records that wait to be sent, of all threads together.
 const PRODUCER_MEMORY: usize = 16 << 20;
 /// The same for records that are fetched ahead.
@@ -37,6 +44,8 @@ pub(crate) struct Clients {
     pub(crate) cluster: client::Config,
     pub(crate) admin: Client<()>,
     pub(crate) producer: Client<producer::Config>,
+    /// Set if the batches of stream threads may grow beyond `batch.size`.
+    pub(crate) max_batch_bytes: Option<usize>,
     /// Reads the inputs of tasks. Its connections also serve the membership in the group.
     pub(crate) main: Client<consumer::Config>,
     /// Reads changelogs.
@@ -73,7 +82,7 @@ impl Clients {
         let producer = producer::Config {
             // The default depends on `max.request.size`, and follows below.
             buffer_memory: usize::MAX,
-            linger: Duration::from_millis(if exactly_once { 5 } else { 100 }),
+            linger: LINGER,
             transaction_timeout: TRANSACTION_TIMEOUT
                 .max(config.commit_interval().saturating_mul(2)),
             ..producer::Config::default()
@@ -119,6 +128,10 @@ impl Clients {
         // State must not begin in the middle of its topic.
         restore.config.on_out_of_range = OnOutOfRange::Earliest;
         global.config.on_out_of_range = OnOutOfRange::Earliest;
+
+        let has_batch_size = ["batch.size", "producer.batch.size"]
+            .iter()
+            .any(|key| given.contains_key(*key));
         let mut clients = Self {
             cluster: resolver.apply(&[], admin_policy(), &mut (), connections)?.0,
             admin: resolver.client(&["admin."], admin_policy(), (), connections)?,
@@ -128,6 +141,7 @@ impl Clients {
                 producer,
                 Properties::apply_to_producer,
             )?,
+            max_batch_bytes: (exactly_once && !has_batch_size).then_some(TRANSACTION_BATCH_BYTES),
             main,
             restore,
             global,

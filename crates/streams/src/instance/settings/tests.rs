@@ -136,6 +136,26 @@ fn exactly_once_sets_the_defaults_of_all_clients() {
 }
 
 #[test]
+fn transactions_have_large_batches_unless_a_setting_says_otherwise() {
+    let batching = |text: &str| {
+        let (_, _, clients) = opened(text);
+        let producer = clients.producer.config;
+        let bytes = clients.max_batch_bytes.unwrap_or(producer.batch_size);
+        (bytes, producer.linger.as_millis())
+    };
+    assert_eq!(batching(""), (16 << 10, 100));
+    assert_eq!(batching(EXACTLY_ONCE), (512 << 10, 100));
+
+    for (setting, expected) in [
+        ("batch.size=16384", (16 << 10, 100)),
+        ("producer.batch.size=2000", (2000, 100)),
+        ("producer.linger.ms=5", (512 << 10, 5)),
+    ] {
+        assert_eq!(batching(&format!("{EXACTLY_ONCE} {setting}")), expected);
+    }
+}
+
+#[test]
 fn the_buffer_of_the_producer_has_room_for_the_largest_request() {
     let memory = |text| opened(text).2.producer.config.buffer_memory;
     assert_eq!(memory("num.stream.threads=2"), 8 << 20);
