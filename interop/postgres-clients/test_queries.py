@@ -17,7 +17,7 @@ from pathlib import Path
 
 import psycopg
 from psycopg.pq import DiagnosticField
-from queries import languages, lookups, relational, scalar
+from queries import documents, languages, lookups, relational, scalar
 from servers import HERE
 
 from suitekit.seeds import SEED
@@ -161,6 +161,9 @@ class Queries(unittest.TestCase):
 
     def test_paths_templates_and_patterns(self) -> None:
         self.compare_random(languages.query, COUNT // 3)
+
+    def test_keys_escapes_and_numbers_of_documents(self) -> None:
+        self.assertEqual(set(self.compare(documents.queries())), {"with rows", "errors"})
 
     def test_syntax(self) -> None:
         self.assertEqual(set(self.compare(lines(ACCEPTED))), {"with rows"})
