@@ -11,7 +11,7 @@ from servers import HERE, Case
 from view_fixtures import postgres
 
 from suitekit.processes import run
-from suitekit.servers import MAINSTEM, Dev, Server
+from suitekit.servers import MAINSTEM, Dev, Server, metric
 from suitekit.web import fetch
 
 
@@ -140,14 +140,17 @@ class RequestCounts(Case):
         self.server.query("INSERT INTO a VALUES (0, 1)")
         self.server.query("TABLE a")
 
+    def broker_metric(self, name: str) -> float:
+        return metric(f"http://{self.server.addresses['admin']}", name)
+
     def requests(self, *names: str) -> float:
-        metric = "kafka_network_requestmetrics_requests_total"
-        return sum(self.server.metric(f'{metric}{{request="{it}"') for it in names)
+        name = "kafka_network_requestmetrics_requests_total"
+        return sum(self.broker_metric(f'{name}{{request="{it}"') for it in names)
 
     def test_a_read_by_key_sends_one_request(self) -> None:
         def counts() -> tuple[float, float]:
             fetches = 'kafka_server_brokertopicmetrics_totalfetchrequests_total{topic="a"'
-            return self.server.metric(fetches), self.requests("Metadata", "ListOffsets")
+            return self.broker_metric(fetches), self.requests("Metadata", "ListOffsets")
 
         fetches, others = counts()
         with self.server.connect() as connection:
