@@ -76,6 +76,52 @@ def test_a_row_follows_its_key_which_no_other_may_have(dev, target, name):
     assert read(target, name, "id", "code") == [(1, 20)]
 
 
+def test_an_edit_of_the_columns_deletes_the_rows_that_it_leaves_out(dev, target, name):
+    execute(
+        target,
+        f"CREATE TABLE {name} (shop int PRIMARY KEY, n int, twice int)",
+        f"INSERT INTO {name} VALUES (9, 9, 9)",
+    )
+    into = target.into_with("primary_key = 'shop'")
+    create = f"CREATE OR REPLACE SINK {name} FROM (SELECT {{}}) INTO {into}"
+    execute(
+        dev,
+        f"CREATE TABLE {name}_in (shop int, n int)",
+        f"INSERT INTO {name}_in VALUES (1, 5), (2, 7)",
+        create.format(f"shop, n FROM {name}_in"),
+        f"FLUSH {name}",
+        create.format(f"2 * n AS twice, n, shop FROM {name}_in WHERE shop = 1"),
+        f"FLUSH {name}",
+    )
+    assert read(target, name, "shop", "n", "twice") == [(1, 5, 10), (9, 9, 9)]
+
+
+def test_a_sink_stops_if_it_cannot_know_which_rows_have_left(dev, name):
+    target = Sqlite()
+    into = target.into_with("primary_key = 'shop'")
+    create = f"CREATE SINK {name} FROM ({TOTALS.format(name)}) INTO {into}"
+    execute(
+        dev,
+        f"CREATE TABLE {name}_in (shop int, amount int)",
+        f"INSERT INTO {name}_in VALUES (1, 5), (2, 7)",
+        create,
+        f"FLUSH {name}",
+    )
+
+    # A new sink has a new log, but nothing has left while the keys are the same.
+    execute(dev, f"DROP SINK {name}", f"UPDATE {name}_in SET amount = 3", create, f"FLUSH {name}")
+    assert read(target, name, "shop", "total") == [(1, 3), (2, 3)]
+
+    execute(dev, f"DROP SINK {name}", f"UPDATE {name}_in SET shop = 1", create)
+    await_status(dev, name, "no longer known")
+    assert read(target, name, "shop", "total") == [(1, 3), (2, 3)]
+
+    target.query(f"DELETE FROM {name} WHERE shop = 2")
+    dev.query(f"REFRESH SINK {name}")
+    assert read(target, name, "shop", "total") == [(1, 6)]
+    assert results(dev, name) == {name: "equal"}
+
+
 @pytest.mark.parametrize(
     ("key", "option", "expected"),
     [

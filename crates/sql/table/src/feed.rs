@@ -11,7 +11,7 @@ pub use format::{RowFormat, value_of_text};
 
 use crate::{Error, Loss, Result, TopicIdentity, log::Log, source::Scratch};
 use bytes::Bytes;
-use chosen_key::{KeyChange, KeyedRows};
+use chosen_key::{DeliveredRows, KeyChange, KeyedRows};
 use client::{
     Admin, Cluster, OnUnknownTopic, TopicPartition,
     admin::{IsolationLevel::ReadCommitted, OffsetSpec},
@@ -29,8 +29,6 @@ const MAX_BOOKMARK_AGE_MS: i64 = 84 * 3_600_000;
 const RECENT_MS: i64 = 5000;
 /// One call reads at most so far, so that its caller can report progress.
 const MAX_READ_OFFSETS: i64 = 50_000;
-const UNKNOWN_DELETIONS: &str = "rows may have left while the sink was off or replaced, and their \
-    keys are no longer known; if the target still has them, delete them there";
 
 /// How much of a log a target has. Targets store it as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -45,9 +43,9 @@ pub struct Bookmark {
     last_record: Option<(i64, i64)>,
     /// When the target had everything.
     pub time_ms: i64,
-    /// The [`ChosenKey::layout_hash`] with which the target has got all rows.
+    /// Only a feed with a [`ChosenKey`] has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    complete_for: Option<u64>,
+    rows: Option<DeliveredRows>,
 }
 
 /// Which changes a feed passes on.
@@ -134,29 +132,29 @@ impl Feed {
 
     /// Whether the target of such a feed has got all rows up to a bookmark, with these columns.
     pub fn is_complete(&self, bookmark: &Bookmark) -> bool {
-        bookmark.complete_for == self.layout_hash()
+        let layout_hash = self.changes.keyed.as_ref().map(|it| it.key.layout_hash);
+        bookmark.rows.as_ref().and_then(|it| it.complete_for) == layout_hash
     }
 
     /// Makes such a feed pass on all rows to a target that has had some, after its attempt to resume.
     pub fn resend_rows(&mut self) {
         self.changes.resends_rows = true;
-        if let Some(keyed) = &mut self.changes.keyed {
-            keyed.has_unknown_deletions = self.changes.delivered.is_none();
-        }
+    }
+
+    /// Whether the target of such a feed may keep a row that has left, because the log no longer has
+    /// its key. The feed must be at a moment.
+    pub fn has_unknown_deletions(&self) -> bool {
+        let is_resumed = self.changes.delivered.is_some();
+        let keyed = self.changes.keyed.as_ref();
+        keyed.is_some_and(|it| it.has_unknown_deletions(is_resumed))
     }
 
     /// Returns the bookmark that such a target stores before its first row. With it, the rows that
     /// leave during an interrupted copy are deleted.
     pub fn opening_bookmark(&self, time_ms: i64) -> Option<Bookmark> {
-        let is_needed = self.changes.keyed.is_some() && self.changes.delivered.is_none();
-        is_needed.then(|| Bookmark {
-            complete_for: None,
-            ..self.bookmark(time_ms)
-        })
-    }
-
-    fn layout_hash(&self) -> Option<u64> {
-        self.changes.keyed.as_ref().map(|it| it.key.layout_hash)
+        let mut bookmark = self.bookmark(time_ms);
+        bookmark.rows.as_mut()?.complete_for = None;
+        self.changes.delivered.is_none().then_some(bookmark)
     }
 
     /// Makes a new feed go on after a bookmark. Returns `false` if some changes since are unknown.
@@ -166,6 +164,10 @@ impl Feed {
         format: &RowFormat,
         now_ms: i64,
     ) -> Result<bool> {
+        if let Some(keyed) = &mut self.changes.keyed {
+            keyed.delivered.clone_from(&bookmark.rows);
+        }
+
         let end = self.end().await?;
         let age_ms = now_ms - bookmark.time_ms;
         if bookmark.log != self.log.topic.id
@@ -292,12 +294,9 @@ impl Feed {
         }
     }
 
-    /// Returns why a view lacks rows, or why its target may have too many.
+    /// Returns why a view lacks rows, if it does.
     pub fn warning(&self) -> Option<String> {
-        let keyed = self.changes.keyed.as_ref();
-        let is_unsure = keyed.is_some_and(|it| it.has_unknown_deletions);
-        let of_view = self.changes.epochs.warning();
-        of_view.or_else(|| is_unsure.then(|| UNKNOWN_DELETIONS.to_owned()))
+        self.changes.epochs.warning()
     }
 
     /// Returns the timestamp of the first change that is not delivered, if there is one.
@@ -334,7 +333,7 @@ impl Feed {
             offset: self.position,
             last_record: self.changes.last_record,
             time_ms,
-            complete_for: self.layout_hash(),
+            rows: self.changes.keyed.as_ref().map(KeyedRows::present_rows),
         }
     }
 
@@ -345,6 +344,9 @@ impl Feed {
         self.changes.pending_since_ms = None;
         self.changes.has_deletions = false;
         self.changes.has_hidden_changes = false;
+        if let Some(keyed) = &mut self.changes.keyed {
+            keyed.delivered = None;
+        }
     }
 
     fn next_page(

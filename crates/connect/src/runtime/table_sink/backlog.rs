@@ -114,6 +114,17 @@ impl Backlog {
         Ok(known_until_ms.max(written_ms))
     }
 
+    /// Fails if a row that has left could stay in a shared table, until a person asks for a copy.
+    /// The feed must be at a moment.
+    pub(super) fn check_deletions(&self) -> Result<()> {
+        if self.feed.has_unknown_deletions() && self.copy != Some(CopyReason::Refresh) {
+            let message = "rows may have left while the sink was off, and their keys are no longer \
+                           known; delete those in the target that the sink's input no longer has";
+            return Err(Error::new(message).without_restart());
+        }
+        Ok(())
+    }
+
     /// Whether the target has the rows of a copy, and shows them with the next transaction.
     pub(super) fn is_staged(&self) -> bool {
         self.stored.is_none() && self.copy.is_none()

@@ -407,10 +407,13 @@ impl Delivery {
                 None => backlog.feed.pending_since_ms(),
             };
         });
-        backlog
-            .feed
-            .is_at_moment(&aim.input.format)
-            .map_err(read_error)
+
+        let format = &aim.input.format;
+        let is_at_moment = backlog.feed.is_at_moment(format).map_err(read_error)?;
+        if is_at_moment {
+            backlog.check_deletions()?;
+        }
+        Ok(is_at_moment)
     }
 
     async fn deliver(

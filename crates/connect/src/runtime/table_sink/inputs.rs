@@ -298,7 +298,7 @@ impl Inputs {
             key: format.key(),
             former_names: self.former_names_in_target(relation),
         };
-        let chosen_key = self.choose_key(&mut layout)?;
+        let chosen_key = self.choose_key(&mut layout, generation)?;
         let state = self.known_state(relation);
         Ok(Input {
             missing_columns: state
@@ -315,7 +315,7 @@ impl Inputs {
     }
 
     /// Gives a layout the key that the sink's statement names, if it names one.
-    fn choose_key(&self, layout: &mut TableLayout) -> Result<Option<ChosenKey>> {
+    fn choose_key(&self, layout: &mut TableLayout, generation: u64) -> Result<Option<ChosenKey>> {
         if self.primary_key.is_empty() {
             return Ok(None);
         }
@@ -332,10 +332,13 @@ impl Inputs {
             .key
             .iter()
             .map(|at| (*at, layout.columns[*at].kind()));
+        let key = Vec::from_iter(layout.key_columns().map(|it| (&it.name, &it.column_type)));
         let description = serde_json::json!([layout.origin, layout.columns, layout.key]);
         Ok(Some(ChosenKey {
             columns: columns.collect(),
+            key_hash: xxh3_64(serde_json::json!(key).to_string().as_bytes()),
             layout_hash: xxh3_64(description.to_string().as_bytes()),
+            generation,
         }))
     }
 

@@ -3,10 +3,14 @@
 //! A row that gets another key in the log but keeps these values is updated in the target, and one
 //! that gets other values is deleted there first. Two rows may have the same values between two
 //! moments, but not at one.
+//!
+//! The target does not say which of its rows are the sink's. A new feed learns that from the records
+//! before its bookmark, and [`DeliveredRows`] shows whether some of those are gone.
 use super::format::{Entry, RowFormat};
-use crate::{Loss, Result, source::Scratch};
+use crate::{Loss, Result, results::LoggedRow, source::Scratch};
 use bytes::{Buf, Bytes};
-use sql_values::{Type, Value, Zone, canonical_number};
+use serde::{Deserialize, Serialize};
+use sql_values::{Type, Value, Zone, canonical_number, decode_row};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -19,15 +23,37 @@ const MAX_EXAMPLES: usize = 100;
 pub struct ChosenKey {
     /// Their positions and types.
     pub columns: Vec<(usize, Type)>,
+    /// It changes with their names and types.
+    pub key_hash: u64,
     /// It changes with the target's columns, which then needs all rows again.
     pub layout_hash: u64,
+    /// For a view, the generation since which it has its columns.
+    pub generation: u64,
+}
+
+/// What a bookmark says about the sink's rows in a shared table. This is a stored format.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct DeliveredRows {
+    /// The [`ChosenKey::layout_hash`] with which the target has got all of them.
+    pub complete_for: Option<u64>,
+    count: u64,
+    digest: u64,
+    key_hash: u64,
+    key_positions: Vec<usize>,
+    generation: u64,
 }
 
 #[derive(Debug)]
 pub(super) struct KeyedRows {
     pub key: ChosenKey,
-    /// Whether a row has left whose key is not known.
-    pub has_unknown_deletions: bool,
+    /// Those of the bookmark at which the feed began, until the target has got a later one.
+    pub delivered: Option<DeliveredRows>,
+    /// How many rows it knew when it had read up to that bookmark.
+    count_at_bookmark: Option<u64>,
+    count: u64,
+    /// The exclusive or of the hashes of their chosen keys.
+    digest: u64,
     /// By the hash of its key in the log, each row has the hash of its chosen key, and its entry.
     rows: Scratch,
     /// The [`Holders`] of each chosen key, by its hash.
@@ -57,7 +83,10 @@ impl KeyedRows {
     pub(super) fn new(key: ChosenKey) -> Self {
         Self {
             key,
-            has_unknown_deletions: false,
+            delivered: None,
+            count_at_bookmark: None,
+            count: 0,
+            digest: 0,
             rows: Scratch::default(),
             holders: Scratch::default(),
             null_rows: 0,
@@ -73,21 +102,42 @@ impl KeyedRows {
         entry: Entry<'_>,
         is_news: bool,
     ) -> Result<Vec<KeyChange>> {
-        // A view writes each row again when it gets other columns.
-        if format.has_other_columns(&entry) {
-            return Ok(Vec::new());
+        if is_news {
+            self.count_at_bookmark.get_or_insert(self.count);
         }
 
-        let row = xxh3_128(entry.key);
-        let mut changes = Vec::new();
-        match self.rows.get(&row.to_be_bytes())? {
-            Some(earlier) => changes.extend(self.remove(row, earlier)?),
-            None => self.has_unknown_deletions |= entry.is_deletion && is_news,
+        // A view writes or deletes each row when it gets other columns. So only the key counts.
+        let Some(outdated) = format.outdated_row(&entry) else {
+            return self.replace(format, entry);
+        };
+        match self.key_of_outdated(outdated) {
+            Some(row) => self.replace(format, Entry { row: &row, ..entry }),
+            None => Ok(Vec::new()),
         }
-        if !entry.is_deletion {
-            changes.extend(self.insert(row, format, entry)?);
+    }
+
+    /// Describes a target that has the present rows.
+    pub(super) fn present_rows(&self) -> DeliveredRows {
+        DeliveredRows {
+            complete_for: Some(self.key.layout_hash),
+            count: self.count,
+            digest: self.digest,
+            key_hash: self.key.key_hash,
+            key_positions: Vec::from_iter(self.key.columns.iter().map(|(at, _)| *at)),
+            generation: self.key.generation,
         }
-        Ok(changes)
+    }
+
+    /// Whether the target may have a row that has left, and whose key is no longer known.
+    /// `is_resumed` says that the feed has read the log of the bookmark.
+    pub(super) fn has_unknown_deletions(&self, is_resumed: bool) -> bool {
+        let known = if is_resumed {
+            self.count_at_bookmark.unwrap_or(self.count)
+        } else {
+            0
+        };
+        let delivered = self.delivered.as_ref();
+        delivered.is_some_and(|it| known < it.count && self.digest != it.digest)
     }
 
     /// Says why the chosen columns are no key of the present rows.
@@ -105,8 +155,38 @@ impl KeyedRows {
         })
     }
 
+    /// Returns a record's value with the present columns, of which only the key has values. Only
+    /// the generation of the bookmark matters, because the target has no rows of others.
+    fn key_of_outdated(&self, outdated: LoggedRow<'_>) -> Option<Vec<u8>> {
+        let delivered = self.delivered.as_ref()?;
+        if delivered.generation != outdated.layout || delivered.key_hash != self.key.key_hash {
+            return None;
+        }
+
+        let values = decode_row(outdated.columns)?;
+        let mut row = Vec::new();
+        for ((position, _), earlier) in self.key.columns.iter().zip(&delivered.key_positions) {
+            row.resize(row.len().max(position + 1), Value::Null);
+            row[*position].clone_from(values.get(*earlier)?);
+        }
+        Some(LoggedRow::write(self.key.generation, &[], &row))
+    }
+
+    fn replace(&mut self, format: &RowFormat, entry: Entry<'_>) -> Result<Vec<KeyChange>> {
+        let row = xxh3_128(entry.key);
+        let mut changes = Vec::new();
+        if let Some(earlier) = self.rows.get(&row.to_be_bytes())? {
+            changes.extend(self.remove(row, earlier)?);
+        }
+        if !entry.is_deletion {
+            changes.extend(self.insert(row, format, entry)?);
+        }
+        Ok(changes)
+    }
+
     fn remove(&mut self, row: u128, mut stored: Bytes) -> Result<Option<KeyChange>> {
         self.rows.set(&row.to_be_bytes(), None)?;
+        self.count -= 1;
         let key = stored.get_u128();
         if key == NULL_KEY {
             self.null_rows -= 1;
@@ -114,6 +194,7 @@ impl KeyedRows {
         }
 
         let mut holders = self.holders_of(key)?;
+        self.digest ^= key as u64;
         holders.count -= 1;
         holders.rows ^= row;
         self.store_holders(key, &holders)?;
@@ -155,12 +236,14 @@ impl KeyedRows {
 
         let stored = [&key.to_be_bytes()[..], &bytes[..]].concat();
         self.rows.set(&row.to_be_bytes(), Some(stored.into()))?;
+        self.count += 1;
         let Some(text) = text else {
             self.null_rows += 1;
             return Ok(None);
         };
 
         let mut holders = self.holders_of(key)?;
+        self.digest ^= key as u64;
         holders.count += 1;
         holders.rows ^= row;
         self.store_holders(key, &holders)?;

@@ -77,12 +77,12 @@ impl RowFormat {
         })
     }
 
-    /// Whether an entry has a row of a view in another generation of its columns.
-    pub(super) fn has_other_columns(&self, entry: &Entry<'_>) -> bool {
+    /// Returns the row of an entry, if that has the columns of another generation of a view.
+    pub(super) fn outdated_row<'a>(&self, entry: &Entry<'a>) -> Option<LoggedRow<'a>> {
         let Self::View { layout, .. } = self else {
-            return false;
+            return None;
         };
-        !entry.is_deletion && LoggedRow::read(entry.row).is_some_and(|it| it.layout != *layout)
+        LoggedRow::read(entry.row).filter(|it| it.layout != *layout)
     }
 
     /// Returns a value for each of its [`columns`](Self::columns). `stored` has the bytes from which
