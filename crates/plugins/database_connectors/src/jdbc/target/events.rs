@@ -123,10 +123,7 @@ impl Target {
         let outcome = connection.append(layout, batch).await;
         let is_usable = match &outcome {
             Ok(()) => true,
-            Err(error) if is_refusal(error) => {
-                let rollback = [plain("ROLLBACK".to_owned())];
-                connection.database.batch(&rollback).await.is_ok()
-            }
+            Err(error) if is_refusal(error) => connection.roll_back().await.is_ok(),
             Err(_) => false,
         };
         self.connection = is_usable.then_some(connection);

@@ -401,17 +401,23 @@ impl Transaction {
     }
 
     async fn roll_back(&mut self) {
-        let mut statements = vec![plain("ROLLBACK".to_owned())];
-        if self.pool.dialect() == Dialect::Mysql {
-            // The batch may have ended in the middle of a table's rows.
-            statements.push(mysql_session::leave_utc());
-        }
-
         if let Some(mut connection) = self.connection.take()
-            && connection.database.batch(&statements).await.is_ok()
+            && connection.roll_back().await.is_ok()
         {
             self.pool.give_back(connection);
         }
+    }
+}
+
+impl Connection {
+    /// Ends a transaction whose batch has failed. Afterwards the connection can be used again.
+    pub(super) async fn roll_back(&mut self) -> Result<(), BatchError> {
+        let mut statements = vec![plain("ROLLBACK".to_owned())];
+        if self.sql.quoting.dialect == Dialect::Mysql {
+            // The batch may have ended in the middle of a table's rows.
+            statements.push(mysql_session::leave_utc());
+        }
+        self.database.batch(&statements).await.map(drop)
     }
 }
 
