@@ -122,6 +122,28 @@ def test_a_sink_stops_if_it_cannot_know_which_rows_have_left(dev, name):
     assert results(dev, name) == {name: "equal"}
 
 
+def test_a_copy_that_was_shared_is_no_longer_the_sinks_own(dev, target, name):
+    target.query(f"CREATE TABLE {name} (id int PRIMARY KEY)")
+    create = f"CREATE SINK {name} FROM {name} INTO "
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY)",
+        f"INSERT INTO {name} VALUES (1), (2)",
+        create + target.into,
+        f"FLUSH {name}",
+        f"DROP SINK {name}",
+        f"DELETE FROM {name} WHERE id = 2",
+        create + target.into_with("primary_key = 'id'"),
+        f"FLUSH {name}",
+        f"DROP SINK {name}",
+    )
+    assert read(target, name, "id") == [(1,)]
+
+    target.query(f"INSERT INTO {name} VALUES (9)")
+    with pytest.raises(psycopg.Error, match="has rows that this sink has not written"):
+        dev.query(create + target.into)
+
+
 @pytest.mark.parametrize(
     ("key", "option", "expected"),
     [

@@ -4,7 +4,7 @@
 
 use super::{
     Connection, Result, Round, fit,
-    state::{Custody, State},
+    state::{self, Custody, State},
 };
 use crate::database::driver::Error;
 use connect_api::{
@@ -57,6 +57,9 @@ impl Connection {
         let mut stored = None;
         if self.database.describe(&name).await?.is_some() {
             stored = self.state_of(&layout.name).await?;
+            if stored.is_none() {
+                stored = Box::pin(self.give_up_copy(layout)).await?;
+            }
         } else {
             self.provide_state_table().await?;
         }
@@ -87,5 +90,22 @@ impl Connection {
             ..Round::default()
         };
         Ok(self.round.state.bookmark.clone())
+    }
+
+    /// Moves the state that the sink has had without `primary_key`, and returns it. Otherwise a later
+    /// copy would take the table for its own, and delete the rows that others have written since.
+    async fn give_up_copy(&mut self, layout: &TableLayout) -> Result<Option<State>> {
+        let select = state::select_row(&self.sql, &layout.name);
+        let rows = self.query(select).await?;
+        let found = rows.first().and_then(|row| State::read("", &row[0]).ok());
+        let Some(mut own) = found.filter(|it| it.layout.owner == layout.owner) else {
+            return Ok(None);
+        };
+
+        own.custody = Custody::Adopted;
+        let removal = state::delete_row(&self.sql, &layout.name);
+        let writes = vec![removal, own.write(&self.sql)];
+        self.write_all(writes).await?;
+        Ok(Some(own))
     }
 }

@@ -119,7 +119,16 @@ pub(super) fn provide_row(sql: &Definitions, key: &str, json: String) -> Write {
     insert
 }
 
+pub(super) fn delete_row(sql: &Definitions, key: &str) -> Write {
+    Write::new(statement(sql, Change::Delete), vec![Cell::Text(key.into())])
+}
+
 fn change_row(sql: &Definitions, change: Change, key: &str, json: String) -> Write {
+    let values = vec![Cell::Text(key.into()), Cell::Text(json.into())];
+    Write::new(statement(sql, change), values)
+}
+
+fn statement(sql: &Definitions, change: Change) -> String {
     let shape = Shape {
         table: sql.name(TABLE),
         change,
@@ -128,8 +137,7 @@ fn change_row(sql: &Definitions, change: Change, key: &str, json: String) -> Wri
         has_other_key: false,
         spares_heirs: false,
     };
-    let values = vec![Cell::Text(key.into()), Cell::Text(json.into())];
-    Write::new(shape.statement(sql.quoting, 1), values)
+    shape.statement(sql.quoting, 1)
 }
 
 pub(super) fn select(sql: &Definitions, table: &str) -> Write {
