@@ -314,6 +314,8 @@ impl Sink {
         let mut wanted = self.clone();
         if let (Target::Jdbc(jdbc), Some(stored)) = (&mut wanted.target, stored.jdbc()) {
             jdbc.adopt_defaults_of(stored);
+            // The plain connector of an earlier sink of events has no setting for such an option.
+            jdbc.defaults.appends_events |= self.events.is_some() && self.new_option().is_some();
         }
         // The export of a sink that has written text unasked says so.
         if stored.needs_exact_option() && wanted.decimals == Some(Decimals::Exact) {
