@@ -368,28 +368,32 @@ def steady_load(dev: Dev, topic: str, ids: Iterator[int]) -> Iterator[None]:
 def test_each_event_arrives_once_through_kills(postgres: Server, tmp_path: Path) -> None:
     dev, lake = DurableDev(), Iceberg()
     declare(dev, "visits")
+    # No key of this table would hide a repeated event.
+    postgres.query("CREATE TABLE hits (id int, seen timestamptz DEFAULT now())")
+    into_hits = f"JDBC (url = '{postgres.url}', table = 'hits')"
     execute(
         dev,
         f"CREATE SINK lake FROM visits INTO {lake.into}",
         f"CREATE SINK files FROM visits INTO FILES (url = '{tmp_path}', interval_ms = 200)",
         f"CREATE SINK copy FROM visits INTO JDBC (url = '{postgres.url}')",
+        f"CREATE SINK hits FROM (SELECT id FROM visits) INTO {into_hits}",
     )
     targets = {
         "lake": lambda: lake.read("visits"),
         "files": lambda: read_json(tmp_path / "visits"),
         "copy": lambda: [{"id": it} for (it,) in postgres.query("SELECT id FROM visits")],
+        "hits": lambda: [{"id": it} for (it,) in postgres.query("SELECT id FROM hits")],
     }
 
     ids = itertools.count()
     interrupted = set()
+    waiting = "SELECT DISTINCT relation FROM pg_locks WHERE NOT granted"
     for _ in range(2):
         with steady_load(dev, "visits", ids), postgres.connect() as blocker:
             until("an event", lambda: dev.query("TABLE visits LIMIT 1"))
             execute(dev, *(f"FLUSH {it}" for it in targets))
-            blocker.execute("BEGIN; LOCK visits")
-            until(
-                "an open write", lambda: postgres.query("SELECT 1 FROM pg_locks WHERE NOT granted")
-            )
+            blocker.execute("BEGIN; LOCK visits, hits")
+            until("two open writes", lambda: len(postgres.query(waiting)) >= 2)
             kill(dev.process)
 
         counts = {sink: len(read()) for sink, read in targets.items()}

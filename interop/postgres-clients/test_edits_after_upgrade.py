@@ -288,6 +288,42 @@ def test_doctor_names_what_the_confirmation_stops(tmp_path: Path) -> None:
     dev.stop()
 
 
+def test_a_stored_sink_of_events_takes_a_new_option_and_repeats_nothing(tmp_path: Path) -> None:
+    def deliver(dev: Dev, *ids: int) -> list[tuple]:
+        dev.produce("taps", [json.dumps({"id": it}) for it in ids])
+        dev.query("FLUSH tapped")
+        return database.query("SELECT id, price FROM tapped ORDER BY _offset")
+
+    def positions() -> list[tuple]:
+        return database.query("SELECT 1 FROM pg_tables WHERE tablename = '_mainstem_sinks'")
+
+    database = start_postgres()
+    define = f"""CREATE OR REPLACE SINK tapped FROM (SELECT id, id * 0.25 AS price FROM tap)
+        INTO JDBC (url = '{database.url}'{{}})"""
+    rows = [(it, it * Decimal("0.25")) for it in range(1, 5)]
+    dev = LastingDev(OLD, tmp_path)
+    dev.command("topic", "create", "taps", "--partitions", 1)
+    dev.query("CREATE SOURCE tap (id int) FROM KAFKA (topic = 'taps')")
+    dev.query(define.format(""))
+    assert deliver(dev, 1) == rows[:1]
+    dev.stop()
+
+    dev = LastingDev(MAINSTEM, tmp_path)
+    with pytest.raises(psycopg.Error, match="upgrade confirm"):
+        dev.query(define.format(", decimals = 'exact'"))
+    dev.command("upgrade", "confirm")
+    dev.query(define.format(""))
+    assert deliver(dev, 2) == rows[:2]
+    assert not positions()
+
+    dev.produce("taps", [json.dumps({"id": 3})])
+    dev.query(define.format(", decimals = 'exact'"))
+    assert deliver(dev, 4) == rows
+    assert positions()
+    dev.stop()
+    database.stop()
+
+
 def test_stored_totals_stop_skipping_at_the_confirmation(tmp_path: Path) -> None:
     def pay(dev: Dev, *amounts: float) -> None:
         dev.produce("fees", [json.dumps({"cents": it}) for it in amounts])

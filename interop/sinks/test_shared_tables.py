@@ -5,8 +5,11 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from sinks import await_status, execute, results
+from sinks import DurableDev, await_status, execute, results
 from targets import MariaDb, Postgres, Sqlite, Target
+
+from suitekit.processes import kill
+from suitekit.waiting import until_matches
 
 TOTALS = "SELECT shop, sum(amount) AS total FROM {}_in GROUP BY shop"
 
@@ -164,6 +167,24 @@ def test_events_bring_no_columns_along(dev, target, name, key, option, expected)
 
     assert read(target, name, "id", "n", "mine") == expected
     assert list(target.read(name)[0]) == ["id", "n", "mine"]
+
+
+def test_events_that_are_read_again_after_a_kill_are_not_inserted_again(target, name):
+    dev = DurableDev()
+    target.query(f"CREATE TABLE {name} (id int, n int)")
+    declare_events(dev, name, [1, 1])
+    dev.query(f"CREATE SINK {name} FROM (SELECT id, n FROM {name}_in) INTO {target.into}")
+
+    # The connector commits its offsets much later than it writes.
+    for count in (2, 3):
+        until_matches(lambda: len(target.read(name)), count)
+        kill(dev.process)
+        dev.start()
+        dev.produce(f"{name}_in", [json.dumps({"id": count, "n": 0})])
+
+    dev.query(f"FLUSH {name}")
+    dev.stop()
+    assert read(target, name, "id", "n") == [(1, 0), (1, 1), (2, 0), (3, 0)]
 
 
 def test_events_take_the_option_decimals(dev, name):
