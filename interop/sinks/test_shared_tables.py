@@ -68,7 +68,7 @@ def test_a_row_follows_its_key_which_no_other_may_have(dev, target, name):
         f"CREATE SINK {name} FROM {name} INTO {into}",
         f"CHECK SINK {name}",
         f"UPDATE {name} SET code = 11 WHERE id = 1",
-        "FLUSH",
+        f"CHECK SINK {name}",
     )
     assert read(target, name, "id", "code") == [(1, 11), (2, 20)]
 
@@ -133,11 +133,11 @@ def test_a_copy_that_was_shared_is_no_longer_the_sinks_own(dev, target, name):
         f"CREATE TABLE {name} (id int PRIMARY KEY)",
         f"INSERT INTO {name} VALUES (1), (2)",
         create + target.into,
-        f"FLUSH {name}",
+        f"CHECK SINK {name}",
         f"DROP SINK {name}",
         f"DELETE FROM {name} WHERE id = 2",
         create + target.into_with("primary_key = 'id'"),
-        f"FLUSH {name}",
+        f"CHECK SINK {name}",
         f"DROP SINK {name}",
     )
     assert read(target, name, "id") == [(1,)]
