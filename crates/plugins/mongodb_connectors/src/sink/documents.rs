@@ -44,7 +44,8 @@ impl<'a> Documents<'a> {
         let converted = self.converted[side as usize]
             .take()
             .map_or_else(|| document(data), Ok);
-        converted.map_err(|error| Error::new(format!("the {name} is not a document: {error}")))
+        converted
+            .map_err(|error| Error::new(format!("the {name} cannot become a document: {error}")))
     }
 }
 
@@ -61,6 +62,13 @@ fn document(data: &Data) -> Result<Document> {
             ))),
         },
     }
+}
+
+/// Converts one field of a document. Its error names that field.
+fn field_of(name: &Text, value: &Value, schema: Option<&Schema>) -> Result<(Text, Bson)> {
+    let converted = bson(value, schema)
+        .map_err(|error| Error::new(format!("in the field `{name}`, {error}")))?;
+    Ok((name.clone(), converted))
 }
 
 fn bson(value: &Value, schema: Option<&Schema>) -> Result<Bson> {
@@ -101,7 +109,7 @@ fn bson(value: &Value, schema: Option<&Schema>) -> Result<Bson> {
                 let Value::String(name) = key else {
                     return Err(Error::new(format!("the key {key} of a map is no string")));
                 };
-                fields.push((name.clone(), bson(item, inner)?));
+                fields.push(field_of(name, item, inner)?);
             }
             // MongoDB compares documents in the order of their fields, so an `_id` must have the
             // order that Java gave it.
@@ -121,7 +129,7 @@ fn bson(value: &Value, schema: Option<&Schema>) -> Result<Bson> {
                     .default()
                     .filter(|_| item.is_null() && !field.schema.is_optional())
                     .unwrap_or(item);
-                fields.push((field.name.clone(), bson(item, Some(&*field.schema))?));
+                fields.push(field_of(&field.name, item, Some(&*field.schema))?);
             }
             Document(fields).into()
         }
