@@ -73,7 +73,7 @@ impl ColumnType {
     }
 
     /// Returns the form in which a value with a schema arrives unchanged. Returns `None` if
-    /// Snowflake would round it, which it does without an error.
+    /// Snowflake would round it, which it does without an error, or would drop its row.
     pub(super) fn fit_exactly(self, value: &Value) -> Option<Form> {
         match (self, value) {
             (Self::Number { precision, scale }, Value::Decimal(number)) => {
@@ -82,6 +82,11 @@ impl ColumnType {
             }
             (Self::Text { .. }, Value::Decimal(number)) => {
                 Some(Form::Text(number.to_plain_string()))
+            }
+            (Self::Date | Self::Time | Self::Timestamp, Value::String(text))
+                if is_beyond_calendar(text.as_str()) =>
+            {
+                None
             }
             // Debezium ends dates and times with a zone, which these types do not have.
             (Self::Date | Self::Time, Value::String(text)) => {
@@ -153,6 +158,15 @@ impl ColumnType {
                 .then_some(Form::Unchanged),
         }
     }
+}
+
+/// Whether it is a time of PostgreSQL outside the years 1 to 9999, or the end of a day.
+fn is_beyond_calendar(text: &str) -> bool {
+    let has_long_year = text
+        .split_once('-')
+        .is_some_and(|(year, _)| year.parse::<u32>().is_ok_and(|year| year > 9999));
+
+    has_long_year || text.ends_with("infinity") || text.ends_with(" BC") || text.starts_with("24:")
 }
 
 /// Whether a number has at most `precision` digits after it was rounded to `scale`. `None` if it is

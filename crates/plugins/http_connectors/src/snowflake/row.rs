@@ -202,9 +202,13 @@ impl RowFormat {
     fn fit(&self, kind: ColumnType, name: &str, view: View<'_>) -> Result<Form> {
         let exact = match view.schema {
             Some(_) => kind.fit_exactly(view.value).ok_or_else(|| {
+                let (noun, remedy) = match kind {
+                    ColumnType::Number { .. } => ("number", "round it"),
+                    _ => ("time", "correct it"),
+                };
                 Error::new(format!(
-                    "the number {:.100} in the field `{name}` does not fit its column, which is \
-                     {kind}; round it, or replace the column by a wider one and restart the sink",
+                    "the {noun} {:.100} in the field `{name}` does not fit its column, which is \
+                     {kind}; {remedy}, or replace the column by a wider one and restart the sink",
                     json::name(view)
                 ))
             })?,
