@@ -167,10 +167,11 @@ fn native_cell(dialect: Dialect, column: &TargetColumn, value: &Value) -> Option
         (Value::Date(i32::MIN) | Value::Timestamp(i64::MIN), _) if is_mysql => {
             Cell::Text(MYSQL_ZERO_DATE.into())
         }
-        // MySQL has neither `infinity` nor years BC.
+        // MySQL has no `infinity`, and only the years 1 to 9999.
         _ if is_mysql && has_date(column) => {
-            let time =
-                Some(text()).filter(|it| it.ends_with(|last: char| last.is_ascii_digit()))?;
+            let time = Some(text())
+                .filter(|it| it.ends_with(|last: char| last.is_ascii_digit()))
+                .filter(|it| it.find('-') == Some("YYYY".len()))?;
             Cell::Text(time.trim_end_matches("+00").into())
         }
         // SQLite's functions read a time without an offset as UTC, and do not read this one.
