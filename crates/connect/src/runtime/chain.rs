@@ -328,6 +328,11 @@ impl Chain {
         std::mem::take(&mut self.warnings)
     }
 
+    /// Returns what the events of SQL have lost in their conversion.
+    pub(crate) fn conversion_warning(&self) -> Option<String> {
+        self.events.as_ref()?.warning()
+    }
+
     /// Whether a transformation hides fields.
     pub(crate) fn hides_fields(&self) -> bool {
         self.steps.iter().any(|step| !step.hidden.is_empty())

@@ -4,7 +4,7 @@
 
 use super::{
     sql_conversion::{Conversions, ValueOptions},
-    sql_types::Types,
+    sql_types::{Types, cut_warning},
 };
 use crate::{Error, Result, config_def::Settings, record::Record};
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use connect_api::table_sink::{
 use schema::data::{Data, Schema, Value};
 use sql_values::Type;
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Duration,
 };
 use table::events::{EventCodec, TYPES_HEADER, event_as_json};
@@ -70,6 +70,8 @@ pub(super) struct EventConverter {
     passes_bytes: bool,
     /// That of the last event.
     layout: Mutex<Option<Layout>>,
+    /// The first column whose time has lost its microseconds.
+    cut_column: OnceLock<String>,
 }
 
 /// How a record carries its place in the topic, by which a repeated document replaces itself.
@@ -105,7 +107,12 @@ impl EventConverter {
             key,
             passes_bytes: settings.contains_key(APPENDS),
             layout: Mutex::default(),
+            cut_column: OnceLock::new(),
         })
+    }
+
+    pub(super) fn warning(&self) -> Option<String> {
+        self.cut_column.get().map(String::as_str).map(cut_warning)
     }
 
     pub(super) fn decode(&self, raw: &ConsumedRecord) -> Result<Record> {
@@ -150,14 +157,14 @@ impl EventConverter {
         if let Some(layout) = &*last
             && let Some(row) = layout.codec.decode(types, event).map_err(unreadable)?
         {
-            return layout.convert(row, self.types);
+            return layout.convert(row, self.types, &self.cut_column);
         }
 
         let codec = EventCodec::of(types, event).map_err(unreadable)?;
         let row = codec.decode(types, event).map_err(unreadable)?;
         let row = row.expect("a codec reads the record that it was made from");
         last.insert(Layout::new(codec, self.types, &self.values)?)
-            .convert(row, self.types)
+            .convert(row, self.types, &self.cut_column)
     }
 }
 
@@ -185,7 +192,12 @@ impl Layout {
         })
     }
 
-    fn convert(&self, mut row: Vec<sql_values::Value>, types: Types) -> Result<Data> {
+    fn convert(
+        &self,
+        mut row: Vec<sql_values::Value>,
+        types: Types,
+        cut_column: &OnceLock<String>,
+    ) -> Result<Data> {
         // Only an option of tables gives a warning.
         self.conversions
             .convert(&self.table, std::slice::from_mut(&mut row));
@@ -193,6 +205,9 @@ impl Layout {
         let fields = self.schema.fields().into_iter().flatten();
         let mut values = Vec::with_capacity(row.len());
         for ((value, column), field) in row.iter().zip(&self.table.columns).zip(fields) {
+            if types.cuts(value) {
+                cut_column.get_or_init(|| column.name.clone());
+            }
             values.push(match self.codec.shape(values.len()) {
                 Some(shape) => types.shaped_value(&column.name, value, shape, &field.schema)?,
                 None => types.field_value(&column.name, value, column.kind(), &field.schema)?,

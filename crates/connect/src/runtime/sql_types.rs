@@ -66,7 +66,9 @@ impl Types {
                 Schema::int64().with_name(table_sink::INSTANT_MICROS)
             }
             (Type::Date, Self::Json | Self::Relational) => debezium_text("time.IsoDate"),
-            (Type::Time, Self::Json | Self::Relational) => debezium_text("time.IsoTime"),
+            (Type::Time, Self::Json | Self::Columnar | Self::Relational) => {
+                debezium_text("time.IsoTime")
+            }
             (Type::Timestamp, Self::Json | Self::Relational) => debezium_text("time.IsoTimestamp"),
             (Type::TimestampTz, Self::Json | Self::Relational) => {
                 debezium_text("time.ZonedTimestamp")
@@ -143,6 +145,11 @@ impl Types {
         })
     }
 
+    /// Whether a time in the value loses its microseconds.
+    pub(super) fn cuts(self, value: &sql_values::Value) -> bool {
+        self == Self::Bson && (has_micros(value) || value.items().iter().any(has_micros))
+    }
+
     /// Converts the value of a column. Such values as NaN, infinity and nested arrays keep their
     /// text where a field can have any type, and are an error elsewhere.
     pub(super) fn field_value(
@@ -214,6 +221,17 @@ impl Types {
             _ => value.to_text(kind, &Zone::utc()).into(),
         })
     }
+}
+
+/// Returns the warning for a column with a value that [`Types::cuts`].
+pub(super) fn cut_warning(column: &str) -> String {
+    format!(
+        "the times in {column} are cut to milliseconds; to keep them, cast it to text in a view"
+    )
+}
+
+fn has_micros(value: &sql_values::Value) -> bool {
+    matches!(value, sql_values::Value::Timestamp(micros) if micros % 1000 != 0)
 }
 
 fn decimal(precision: i32, scale: i32) -> Schema {

@@ -154,6 +154,8 @@ impl Context {
 
     /// Shows what a task reports after a call, and the error for which the call is repeated.
     pub(crate) fn note_call(&self, call: Call, mut progress: Progress, error: Option<&Error>) {
+        progress.warnings.extend(self.chain.conversion_warning());
+
         let of_tables = progress
             .tables
             .iter_mut()

@@ -91,7 +91,7 @@ impl Plan {
                 ignores_case: config.boolean("iceberg.tables.schema-case-insensitive"),
                 forces_optional: config.boolean("iceberg.tables.schema-force-optional"),
                 rounds: config.boolean("iceberg.tables.rounding-enabled"),
-                keeps_precision: config.settings().contains_key(EVENT_TARGET),
+                has_sql_events: config.settings().contains_key(EVENT_TARGET),
                 timestamp_unit: timestamp_unit(config),
                 time_offsets: match config.lowercase(TIME_OFFSETS).as_str() {
                     "utc" => TimeOffsets::Utc,

@@ -27,8 +27,9 @@ pub(crate) struct Rules {
     pub(super) forces_optional: bool,
     pub(super) replaces_null: bool,
     pub(super) rounds: bool,
-    /// Whether a new column has the precision that its field declares, and not the largest.
-    pub(super) keeps_precision: bool,
+    /// Whether the records are events of SQL. A new column then has the type that it has there,
+    /// with its precision.
+    pub(super) has_sql_events: bool,
     /// The nanoseconds that a plain integer counts in a timestamp. `None` is for milliseconds.
     pub(super) timestamp_unit: Option<i64>,
     pub(super) time_offsets: TimeOffsets,

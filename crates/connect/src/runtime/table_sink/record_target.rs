@@ -16,7 +16,10 @@ use crate::{
     connector::{Durable, SinkTask, Step},
     loss::{AcceptedLosses, CommittedPosition},
     record::{SinkRecord, SourcePartition, document},
-    runtime::{context::WorkerContext, health::Call, metrics::TaskMetrics, task::Context},
+    runtime::{
+        context::WorkerContext, health::Call, metrics::TaskMetrics, sql_types::cut_warning,
+        task::Context,
+    },
 };
 use client::TopicPartition;
 use connect_api::{
@@ -395,13 +398,8 @@ impl TableTarget for RecordTarget {
             return Vec::new();
         };
         let mut warnings = channel.task.progress().warnings;
-        let cut_column = channel.format.cut_column.as_ref();
-        warnings.extend(cut_column.map(|name| {
-            format!(
-                "the times in {name} are cut to milliseconds; to keep \
-             them, cast it to text in a view"
-            )
-        }));
+        let cut_column = channel.format.cut_column.as_deref();
+        warnings.extend(cut_column.map(cut_warning));
         warnings
     }
 }

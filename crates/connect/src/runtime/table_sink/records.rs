@@ -147,8 +147,7 @@ impl RecordFormat {
     fn value(&mut self, position: usize, value: &sql_values::Value) -> Result<Value> {
         let (kind, schema) = &self.columns[position];
         let name = &self.layout.columns[position].name;
-        if self.types == Types::Bson && (has_micros(value) || value.items().iter().any(has_micros))
-        {
+        if self.types.cuts(value) {
             self.cut_column.get_or_insert_with(|| name.clone());
         }
 
@@ -158,8 +157,4 @@ impl RecordFormat {
             None => error,
         })
     }
-}
-
-fn has_micros(value: &sql_values::Value) -> bool {
-    matches!(value, sql_values::Value::Timestamp(micros) if micros % 1000 != 0)
 }

@@ -95,8 +95,11 @@ impl Evolution {
             return None;
         }
         let mut kind = primitive(view).or_else(|| self.nested(view))?;
+        if self.rules.has_sql_events && debezium_name(view) == "time.IsoTime" {
+            kind = Type::Time;
+        }
         if let Type::Decimal { precision, scale } = &mut kind
-            && self.rules.keeps_precision
+            && self.rules.has_sql_events
         {
             *precision = declared_precision(view).clamp((*scale).max(1), MAX_PRECISION);
         }
