@@ -14,9 +14,9 @@ import psycopg
 import pytest
 from confluent_kafka import Producer
 from pyarrow import parquet
-from services import Firestore, Realtime, Service, Snowflake
+from services import Firestore, Realtime, Service
 from sinks import DurableDev, Record, await_rows, await_status, execute, results
-from targets import Iceberg, MariaDb, Sqlite, Target
+from targets import Iceberg, MariaDb, Sqlite
 
 from suitekit.processes import CommandError, kill, run
 from suitekit.servers import MAINSTEM, Dev, Server
@@ -123,17 +123,6 @@ def test_postgres_has_the_types(dev: Dev, postgres: Server, clicks: str) -> None
     assert [row[3:] for row in found] == expected
 
 
-@pytest.mark.parametrize("kind", [Sqlite, MariaDb])
-def test_other_databases(dev: Dev, clicks: str, kind: type[Target]) -> None:
-    target = kind()
-    dev.query(f"CREATE SINK {clicks} FROM ({TYPED}{MORE_TYPES} FROM {clicks}) INTO {target.into}")
-    first, *_ = assert_ids(dev, clicks, lambda: target.read(clicks), [1, 2, 2])
-    target.stop()
-    assert Decimal(first["price"]) == Decimal("0.25")
-    assert "23:02:03.456789" in first["instant"]
-    assert first["list"] == "{1,NULL}"
-
-
 def test_a_quotient_is_rounded_to_the_places_of_mariadb(dev: Dev, clicks: str) -> None:
     target = MariaDb()
     query = f"SELECT id, id / 3e15 AS share FROM {clicks}"
@@ -168,20 +157,6 @@ def test_equal_events_are_different_documents(dev: Dev, clicks: str) -> None:
         )
         assert_ids(dev, "tree", lambda: tree.documents.values(), [1, 2, 2])
         until_matches(lambda: sum(f"/{clicks}/" in path for path in store.documents), 3)
-
-
-def test_snowflake(dev: Dev, clicks: str) -> None:
-    key = run("openssl", "genpkey", "-algorithm", "RSA")
-    with Snowflake() as service:
-        login = f"url = '{service.url}', user = 'ada', private_key = '{key}'"
-        into = f"SNOWFLAKE ({login}, database = 'd', schema = 's', partitions = 1)"
-        dev.query(f"CREATE SINK {clicks} FROM {clicks} INTO {into}")
-        assert_ids(
-            dev,
-            clicks,
-            lambda: [{k.lower(): v for k, v in it.items()} for it in service.rows],
-            [1, 2, 2],
-        )
 
 
 def test_a_number_that_does_not_fit_is_rejected_and_stops_nothing(dev: Dev, clicks: str) -> None:

@@ -63,7 +63,11 @@ pub(super) fn run_documents(session: &mut Session<'_>) -> Result<()> {
     };
     let search = OpenSearch::start(&home, &session.folder("opensearch"), &session.logs()?)?;
 
-    for tests in ["test_documents.py", "test_default_pipelines.py"] {
+    for tests in [
+        "test_documents.py",
+        "test_types.py",
+        "test_default_pipelines.py",
+    ] {
         let mut python = python(session.tools);
         python
             .env("OPENSEARCH_URL", &search.url)

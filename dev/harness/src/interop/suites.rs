@@ -1370,7 +1370,8 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "sinks-documents",
-        about: "CREATE SINK into MongoDB and OpenSearch, and copies with default settings",
+        about: "CREATE SINK into MongoDB and OpenSearch, every type into every target, and copies \
+             with default settings",
         areas: &[areas::SINKS],
         set: Set::All,
         needs: &[
@@ -1381,8 +1382,9 @@ const SUITES: &[Suite] = &[
             Need::Iceberg,
             Need::Mongodb,
             Need::OpenSearch,
+            Need::Openssl,
         ],
-        minutes: 6,
+        minutes: 9,
         run: sinks::run_documents,
         ..DEFAULTS
     },
