@@ -221,3 +221,35 @@ def test_a_type_that_cannot_hold_the_events_is_refused(dev, target, name):
     query = f"SELECT 'no ' || id AS id FROM {name}_in"
     with pytest.raises(psycopg.Error, match="cannot hold the values of id"):
         dev.query(f"CREATE SINK {name} FROM ({query}) INTO {target.into}")
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_an_integer_that_a_float_would_round_stops_the_sink(dev, target, name, is_shared):
+    target.query(f"CREATE TABLE {name} (id int PRIMARY KEY, n double precision)")
+    into = target.into_with("primary_key = 'id'") if is_shared else target.into
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY, n bigint)",
+        f"INSERT INTO {name} VALUES (1, 0), (2, -7)",
+        f"CREATE SINK {name} FROM {name} INTO {into}",
+        f"FLUSH {name}",
+        f"INSERT INTO {name} VALUES (3, {2**53 + 1})",
+    )
+    await_status(dev, name, f"would round the value {2**53 + 1} of n")
+    assert sorted(float(row["n"]) for row in target.read(name)) == [-7, 0]
+
+
+def test_a_decimal_that_sqlite_would_round_stops_the_sink(dev, name):
+    target = Sqlite()
+    target.query(f"CREATE TABLE {name} (id int PRIMARY KEY, n numeric)")
+    into = target.into_with("primary_key = 'id', decimals = 'exact'")
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY, n numeric)",
+        f"INSERT INTO {name} VALUES (1, 19.90)",
+        f"CREATE SINK {name} FROM {name} INTO {into}",
+        f"FLUSH {name}",
+        f"INSERT INTO {name} VALUES (2, 0.12345678901234567891)",
+    )
+    await_status(dev, name, "would round the value 0.12345678901234567891 of n")
+    assert [float(row["n"]) for row in target.read(name)] == [19.9]

@@ -219,6 +219,56 @@ pub(super) fn check_times(
     Ok(())
 }
 
+/// Fails for an exact number that a column of the kind `found` would round to a float.
+pub(super) fn check_number(
+    dialect: Dialect,
+    column: &TargetColumn,
+    found: &Kind,
+    value: &Value,
+) -> Result<(), Error> {
+    let text = || value.to_text(column.kind(), &Zone::utc());
+    let is_exact = match (value, found) {
+        (Value::Int(number), Kind::Float32) => significant_bits(*number) <= f32::MANTISSA_DIGITS,
+        (Value::Int(number), Kind::Float64) => significant_bits(*number) <= f64::MANTISSA_DIGITS,
+        (Value::Numeric(_), Kind::Float64) => survives_double(&text()),
+        // In any column for numbers, SQLite makes a double of what is no 64-bit integer.
+        (
+            Value::Numeric(_),
+            Kind::Numeric { .. } | Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64,
+        ) if dialect == Dialect::Sqlite => {
+            let digits = text();
+            digits.parse::<i64>().is_ok() || survives_double(&digits)
+        }
+        _ => true,
+    };
+    if is_exact {
+        return Ok(());
+    }
+
+    Err(Error::permanent(format!(
+        "the target would round the value {:.100} of {}; give that column a type that holds all \
+         digits, or cast the value to float8 in the query",
+        text(),
+        column.name
+    )))
+}
+
+fn significant_bits(number: i64) -> u32 {
+    let magnitude = number.unsigned_abs();
+    u64::BITS.saturating_sub(magnitude.leading_zeros() + magnitude.trailing_zeros())
+}
+
+/// Whether the nearest double is printed as this decimal again.
+fn survives_double(decimal: &str) -> bool {
+    let shortest = if decimal.contains('.') {
+        decimal.trim_end_matches('0').trim_end_matches('.')
+    } else {
+        decimal
+    };
+    let double = decimal.parse::<f64>();
+    double.is_ok_and(|it| it.to_string() == shortest)
+}
+
 /// Returns a text that PostgreSQL reads as the value of a cell, whose column can have any type.
 pub(super) fn text(cell: &Cell, column: &TargetColumn) -> Option<String> {
     let text = (*cell != Cell::Null).then(|| cell.to_string())?;

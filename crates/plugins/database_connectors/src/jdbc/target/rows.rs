@@ -64,12 +64,20 @@ impl Receiver<'_> {
         suspects.has_refused_upsert |= change == Change::Upsert && self.quirks.refuses_upserts;
         suspects.has_zero_date |= rows.iter().any(|row| columns::has_zero_date(layout, row));
 
+        let dialect = sql.quoting.dialect;
+        let found = Vec::from_iter(layout.columns.iter().map(|it| self.table.column(&it.name)));
         let mut cells = Vec::with_capacity(rows.len());
         for row in rows {
             columns::check_times(layout, &row, self.time_places)?;
             let mut values = Row::with_capacity(row.len());
             for at in layout.key.iter().chain(&others) {
-                let value = columns::cell(sql.quoting.dialect, &layout.columns[*at], &row[*at]);
+                let column = &layout.columns[*at];
+                if let Some(there) = found[*at] {
+                    columns::check_number(dialect, column, &there.kind, &row[*at])
+                        .map_err(|error| columns::in_row(error, layout, &values))?;
+                }
+
+                let value = columns::cell(dialect, column, &row[*at]);
                 values.push(value.map_err(|error| columns::in_row(error, layout, &values))?);
             }
             cells.push(values);
