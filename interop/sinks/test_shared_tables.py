@@ -276,3 +276,41 @@ def test_a_key_that_would_merge_different_texts_is_refused(dev, target, name):
     target.query(alter.format("varchar(9)", "nopad_bin"))
     execute(dev, create, f"FLUSH {name}")
     assert len(target.read(name)) == 3
+
+
+def test_the_table_of_a_copy_takes_no_other_sink(dev, target, name):
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY, n int)",
+        f"CREATE SINK {name} FROM {name} INTO {target.into}",
+        f"CHECK SINK {name}",
+    )
+    declare_events(dev, name, [1])
+
+    def create(source, option=""):
+        into = target.into_with(f"table = '{name}'{option}")
+        dev.query(f"CREATE SINK {name}_2 FROM (SELECT id, n FROM {source}) INTO {into}")
+
+    with pytest.raises(psycopg.Error, match="keeps a copy there"):
+        create(name, ", primary_key = 'id'")
+    with pytest.raises(psycopg.Error, match="keeps a copy there"):
+        create(f"{name}_in")
+
+    dev.query(f"DROP SINK {name}")
+    target.query(f"DROP TABLE {name}")
+    create(name, ", primary_key = 'id'")
+    execute(dev, f"INSERT INTO {name} VALUES (1, 2)", f"CHECK SINK {name}_2")
+    assert read(target, name, "id", "n") == [(1, 2)]
+
+
+def test_an_empty_table_that_a_sink_shares_takes_no_copy(dev, target, name):
+    target.query(f"CREATE TABLE {name} (id int PRIMARY KEY)")
+    into = target.into_with(f"table = '{name}', primary_key = 'id'")
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY)",
+        f"CREATE SINK {name}_2 FROM {name} INTO {into}",
+        f"CHECK SINK {name}_2",
+    )
+    with pytest.raises(psycopg.Error, match="writes it with primary_key"):
+        dev.query(f"CREATE SINK {name} FROM {name} INTO {target.into}")

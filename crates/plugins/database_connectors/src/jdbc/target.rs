@@ -454,7 +454,13 @@ impl Connection {
             Some(state) => return Err(state.foreign()),
             None => match self.obstacle_to_adoption(&layout.name).await? {
                 Some(obstacle) => return Err(Error::permanent(obstacle)),
-                None => State::new(layout, Custody::Adopted),
+                None => {
+                    let sharers = self.sharers_of(&layout.name).await?;
+                    if let Some(other) = sharers.iter().find(|it| it.layout.owner != layout.owner) {
+                        return Err(Error::permanent(other.obstacle_to_copying()));
+                    }
+                    State::new(layout, Custody::Adopted)
+                }
             },
         };
         let quirks = self.quirks(&name).await?;

@@ -52,7 +52,12 @@ impl Connection {
                 Some(state) if is_owner(settings, &state.layout.owner) => {}
                 Some(state) => obstacles.push(state.foreign().message),
                 None => {
-                    let obstacle = self.obstacle_to_adoption(name).await?;
+                    let mut obstacle = self.obstacle_to_adoption(name).await?;
+                    if obstacle.is_none() && has_states {
+                        let sharers = self.sharers_of(name).await?;
+                        let other = sharers.iter().find(|it| !is_owner(settings, &it.layout.owner));
+                        obstacle = other.map(State::obstacle_to_copying);
+                    }
                     obstacles.extend(obstacle.or_else(|| obstacle_in_key(settings, name, &table)));
                 }
             }

@@ -3,7 +3,7 @@
 //! Such a table gets events, or the upserts of a sink with `primary_key`. The sink never removes a
 //! row or a column that is not its own, and alters only a table that a sink has created.
 
-use super::{Connection, Result, definitions::Definitions};
+use super::{Connection, Result, definitions::Definitions, state};
 use crate::database::{
     address::Dialect,
     column::Kind,
@@ -52,6 +52,12 @@ impl Connection {
 
         let mut statements = Vec::new();
         if let Some(table) = found {
+            // Events have no owner, so every copy is another's.
+            if let Some(copy) = self.copy_in(&layout.name).await?
+                && copy.layout.owner != layout.owner
+            {
+                return Err(Error::permanent(copy.obstacle_to_sharing()));
+            }
             if let Some(obstacle) = self.obstacle_to_sharing(&layout, &table).await? {
                 return Err(Error::permanent(obstacle));
             }
@@ -64,6 +70,9 @@ impl Connection {
                 return Ok(table);
             }
         } else {
+            // The copy of an earlier table of this name must not count for the new one.
+            let removal = state::delete_row(&self.sql, &layout.name);
+            self.write_all(vec![removal]).await?;
             statements.push(self.sql.create_table(&name, &layout));
         }
 

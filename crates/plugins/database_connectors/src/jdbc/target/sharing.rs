@@ -9,7 +9,10 @@ use super::{
 use crate::database::driver::Error;
 use connect_api::{
     config_def::Settings,
-    table_sink::{COLUMNS, ColumnType, DECIMALS, TableLayout, TargetColumn, Type, primary_key},
+    table_sink::{
+        APPENDS, COLUMNS, ColumnType, DECIMALS, TableLayout, TargetColumn, Type, is_owner,
+        primary_key,
+    },
 };
 
 /// Returns the columns that `CREATE SINK` asks about, if it has only one table.
@@ -47,6 +50,14 @@ impl Connection {
         let Some(table) = self.database.describe(&self.sql.name(name)).await? else {
             return Ok(None);
         };
+
+        // Only a sink of changing rows can take over from its own copy.
+        if let Some(copy) = self.copy_in(name).await?
+            && (settings.contains_key(APPENDS) || !is_owner(settings, &copy.layout.owner))
+        {
+            return Ok(Some(copy.obstacle_to_sharing()));
+        }
+
         let layout = fit::layout_for(&layout, Some(&table));
         self.obstacle_to_sharing(&layout, &table).await
     }
@@ -90,6 +101,32 @@ impl Connection {
             ..Round::default()
         };
         Ok(self.round.state.bookmark.clone())
+    }
+
+    /// Returns the state of the sink that keeps a copy in an existing table.
+    pub(super) async fn copy_in(&mut self, table: &str) -> Result<Option<State>> {
+        let states = self.sql.name(state::TABLE);
+        if self.database.describe(&states).await?.is_none() {
+            return Ok(None);
+        }
+
+        let select = state::select_row(&self.sql, table);
+        let rows = self.query(select).await?;
+        let Some(copy) = rows.first().and_then(|row| State::read("", &row[0]).ok()) else {
+            return Ok(None);
+        };
+
+        let name = self.sql.name(table);
+        let is_current = copy.custody == Custody::Adopted || self.has_mark(&name).await?;
+        Ok(is_current.then_some(copy))
+    }
+
+    /// Returns the states of the sinks with `primary_key` that write a table.
+    pub(super) async fn sharers_of(&mut self, table: &str) -> Result<Vec<State>> {
+        let select = state::select_sharers(&self.sql, table);
+        let rows = self.query(select).await?;
+        let states = rows.iter().filter_map(|row| State::read("", &row[0]).ok());
+        Ok(states.filter(|it| it.layout.name == table).collect())
     }
 
     /// Moves the state that the sink has had without `primary_key`, and returns it. Otherwise a later

@@ -97,6 +97,25 @@ impl State {
         write_row(sql, &key, serde_json::json!(self).to_string())
     }
 
+    /// Says why the table of this copy cannot take the rows of another sink.
+    pub(super) fn obstacle_to_sharing(&self) -> String {
+        self.conflict("keeps a copy there, and would delete this sink's rows")
+    }
+
+    /// Says why the table that this sink shares cannot take the copy of another.
+    pub(super) fn obstacle_to_copying(&self) -> String {
+        self.conflict("writes it with primary_key, and a copy would delete its rows")
+    }
+
+    /// A state outlasts its sink, so only the user knows whether that still exists.
+    fn conflict(&self, problem: &str) -> String {
+        let TableLayout { name, owner, .. } = &self.layout;
+        format!(
+            "the table `{name}` is in use: {owner} {problem}; choose another table, or give both \
+             sinks a primary_key; if that sink is dropped, delete its row for `{name}` from {TABLE}"
+        )
+    }
+
     pub(super) fn foreign(&self) -> Error {
         Error::permanent(format!(
             "the table `{}` belongs to {}; drop it, or choose another table or schema",
@@ -156,6 +175,18 @@ pub(super) fn select_row(sql: &Definitions, key: &str) -> Write {
 pub(super) fn select_all(sql: &Definitions) -> Write {
     let table = sql.quoting.table(&sql.name(TABLE));
     Write::new(format!("SELECT {STATE} FROM {table}"), Vec::new())
+}
+
+/// Returns a query for the states of the sinks that share a table. It can find others too.
+pub(super) fn select_sharers(sql: &Definitions, table: &str) -> Write {
+    let query = format!(
+        "SELECT {STATE} FROM {} WHERE {NAME} LIKE {}",
+        sql.quoting.table(&sql.name(TABLE)),
+        placeholder(sql.quoting.dialect, 1)
+    );
+    // A backslash is an escape only in some databases.
+    let pattern = format!("{} for %", table.replace('\\', "_"));
+    Write::new(query, vec![Cell::Text(pattern.into())])
 }
 
 /// Returns the columns of [`TABLE`].
