@@ -55,7 +55,9 @@ impl Connection {
                     let mut obstacle = self.obstacle_to_adoption(name).await?;
                     if obstacle.is_none() && has_states {
                         let sharers = self.sharers_of(name).await?;
-                        let other = sharers.iter().find(|it| !is_owner(settings, &it.layout.owner));
+                        let other = sharers
+                            .iter()
+                            .find(|it| !is_owner(settings, &it.layout.owner));
                         obstacle = other.map(State::obstacle_to_copying);
                     }
                     obstacles.extend(obstacle.or_else(|| obstacle_in_key(settings, name, &table)));

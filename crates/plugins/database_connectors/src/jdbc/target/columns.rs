@@ -266,7 +266,7 @@ fn survives_double(decimal: &str) -> bool {
         decimal
     };
     let double = decimal.parse::<f64>();
-    double.is_ok_and(|it| it.to_string() == shortest)
+    decimal.ends_with("Infinity") || double.is_ok_and(|it| it.to_string() == shortest)
 }
 
 /// Returns a text that PostgreSQL reads as the value of a cell, whose column can have any type.
