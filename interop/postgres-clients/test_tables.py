@@ -285,7 +285,12 @@ class OwnRules(TableCase):
                 reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
                 reader.execute(f"TABLE {first}")
                 ours().query("UPDATE a SET n = n + 1; INSERT INTO b VALUES (1)")
-                self.fails("40001", f"{first} has changed since", reader.execute, f"TABLE {second}")
+                reader.execute("SAVEPOINT retry")
+                for _ in range(2):
+                    self.fails(
+                        "40001", f"{first} has changed since", reader.execute, f"TABLE {second}"
+                    )
+                    reader.execute("ROLLBACK TO retry")
                 reader.execute("ROLLBACK")
 
     def test_flush_waits_for_the_last_commit(self) -> None:

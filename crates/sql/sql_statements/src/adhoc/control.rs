@@ -334,6 +334,12 @@ impl Control {
             .map_or(ReadVerdict::Repeats, |it| it.note(target, version))
     }
 
+    pub(super) fn forget_read(&self, target: &ReadTarget) {
+        if let Some(versions) = self.read_versions.lock().as_mut() {
+            versions.forget(target);
+        }
+    }
+
     pub(super) fn count_cut_fraction(&self, message: String) {
         self.cut_fractions.lock().get_or_insert((0, message)).0 += 1;
     }

@@ -42,4 +42,9 @@ impl ReadVersions {
             }
         }
     }
+
+    /// Takes back a first read of the present statement.
+    pub(super) fn forget(&mut self, target: &ReadTarget) {
+        self.present.remove(target);
+    }
 }

@@ -36,7 +36,10 @@ impl Execution {
         match self.control.note_read(target.clone(), version) {
             ReadVerdict::Repeats => Ok(()),
             ReadVerdict::Differs => Err(self.changed(target)),
-            ReadVerdict::First(earlier) => self.check_unchanged(&earlier),
+            // After `ROLLBACK TO SAVEPOINT`, a refused read must not count as one that repeats.
+            ReadVerdict::First(earlier) => self
+                .check_unchanged(&earlier)
+                .inspect_err(|_| self.control.forget_read(target)),
         }
     }
 
