@@ -231,12 +231,17 @@ pub(super) fn tables(scope: &Scope<'_>, subject: &Subject) -> Result<Rows> {
     if status.state != "running" || status.error.is_some() || status.tables.is_empty() {
         // The connector of events knows no tables, so its state is that of its only one.
         let table = connector.target().filter(|_| connector.delivers_events());
+        let mut messages = Vec::from_iter(status.error);
+        if connector.delivers_events() {
+            messages.extend(status.warnings);
+        }
+
         rows.push(vec![
             table.unwrap_or("*").to_owned(),
             status.state,
             String::new(),
             number(status.event_delay_ms),
-            status.error.unwrap_or_default(),
+            messages.join("; "),
         ]);
     }
     for table in status.tables {
@@ -477,7 +482,8 @@ pub(super) fn visible_status(
             .tables
             .iter_mut()
             .flat_map(|it| it.error.iter_mut().chain(&mut it.warnings));
-        for message in of_tables.chain(&mut status.error) {
+        let of_connector = status.error.iter_mut().chain(&mut status.warnings);
+        for message in of_tables.chain(of_connector) {
             *message = "[hidden]".to_owned();
         }
     }
