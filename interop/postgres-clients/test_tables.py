@@ -293,6 +293,16 @@ class OwnRules(TableCase):
                     reader.execute("ROLLBACK TO retry")
                 reader.execute("ROLLBACK")
 
+    def test_a_plain_flush_passes_over_views_that_are_dropped_meanwhile(self) -> None:
+        for number in range(3):
+            ours().query(f"CREATE MATERIALIZED VIEW m{number} AS SELECT count(*) FROM a")
+
+        with ThreadPoolExecutor(1) as pool, ours().connect() as connection:
+            drop = pool.submit(ours().query, "DROP MATERIALIZED VIEW m0, m1, m2")
+            while not drop.done():
+                self.assertEqual(connection.execute("FLUSH").statusmessage, "FLUSH")
+            drop.result()
+
     def test_flush_waits_for_the_last_commit(self) -> None:
         ours().create("STREAM", "visits", "id INT")
         ours().query(

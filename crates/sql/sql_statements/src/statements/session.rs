@@ -191,6 +191,13 @@ impl ViewSession<'_> {
         scope.execution.check_published(&view)
     }
 
+    /// Whether a view or a sink was dropped since the statement began, or has lost its input.
+    fn is_gone(&self, view: &Relation) -> Result<bool> {
+        let scope = self.client.scope(self.edits)?;
+        let present = scope.objects().relations.get(&view.id);
+        Ok(present.is_none_or(|it| it.awaited_input().is_some()))
+    }
+
     fn flush_views(&self, name: Option<&Name>) -> Result<()> {
         let named = name
             .map(|it| self.client.scope(self.edits)?.view_or_sink(it))
@@ -222,6 +229,10 @@ impl ViewSession<'_> {
                     .client
                     .control
                     .wait(self.client.relations.views.flush(definition))?;
+                // A plain FLUSH has not named the views that others drop while it waits.
+                if flushed.is_err() && name.is_none() && self.is_gone(&view)? {
+                    continue;
+                }
                 first_error = first_error.or(flushed.err());
                 let look = self.client.relations.views.deletion_warning(definition);
                 if let Some(warning) = self.client.control.wait(look)? {
