@@ -213,7 +213,8 @@ def test_a_sink_that_returns_or_is_renamed_repeats_no_event(orders, query):
     orders.send(2, 0, 0)
     orders.query(create % "out")
     orders.output()
-    orders.query("DROP SINK {0}_out; " + create.replace("SELECT", "select /**/") % "renamed")
+    respelled = create.replace("SELECT", "select /**/").replace("FROM {0}", "FROM public.{0}")
+    orders.query("DROP SINK {0}_out; " + respelled % "renamed")
     orders.send(3, 0, 0)
     assert [it["id"] for it in orders.output("renamed")] == [1, 2, 3]
 

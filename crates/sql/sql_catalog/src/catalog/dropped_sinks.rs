@@ -3,9 +3,13 @@
 //! Such a sink keeps its offsets and its state for as long as it would wait for an input. Its successor gets
 //! the id of its relation, and is then a replacement like any other. The entries follow from the
 //! commands that drop them, and are stored nowhere.
-use super::{connectors::ManagedConnector, objects::Objects, relation::Relation};
-use query::is_same_sql;
-use std::sync::Arc;
+use super::{
+    connectors::ManagedConnector,
+    objects::Objects,
+    relation::{Relation, ViewQuery},
+};
+use query::{Token, TokenKind, is_same_sql, tokenize};
+use std::{collections::BTreeSet, sync::Arc};
 
 /// By then, each server has deleted the state.
 const MEMORY_MS: i64 = 7 * 24 * 3_600_000;
@@ -31,13 +35,41 @@ impl DroppedSink {
 /// It must have the name or the query of the new one. The name counts most, and then the later drop.
 pub fn choose_predecessor(sinks: Vec<DroppedSink>, successor: &Relation) -> Option<DroppedSink> {
     let has_same_name = |it: &DroppedSink| it.view.full_name() == successor.full_name();
-    let has_same_query =
-        |it: &DroppedSink| is_same_sql(&it.view.latest_query().text, &successor.query.text);
+    let has_same_query = |it: &DroppedSink| is_same_query(it.view.latest_query(), &successor.query);
 
     sinks
         .into_iter()
         .filter(|it| has_same_name(it) || has_same_query(it))
         .max_by_key(|it| (has_same_name(it), it.time_ms))
+}
+
+/// Whether two queries are the same, also if only one names the schemas of its inputs.
+fn is_same_query(one: &ViewQuery, other: &ViewQuery) -> bool {
+    let [own_inputs, other_inputs] =
+        [one, other].map(|query| BTreeSet::from_iter(query.inputs.iter().map(|it| &it.target)));
+
+    is_same_sql(&one.text, &other.text)
+        || (own_inputs == other_inputs && without_schemas(one) == without_schemas(other))
+}
+
+/// Returns the tokens of a query, with `orders` for `shop.orders`.
+fn without_schemas(query: &ViewQuery) -> Vec<(TokenKind, String)> {
+    let is_input = |schema: &Token, name: &Token| {
+        let mut inputs = query.inputs.iter();
+        inputs.any(|it| it.schema.as_ref() == Some(&schema.text) && it.name == name.text)
+    };
+
+    let mut kept = Vec::<Token>::new();
+    for token in tokenize(&query.text).unwrap_or_default() {
+        if let [.., schema, dot] = &kept[..]
+            && dot.text == "."
+            && is_input(schema, &token)
+        {
+            kept.truncate(kept.len() - 2);
+        }
+        kept.push(token);
+    }
+    kept.into_iter().map(|it| (it.kind, it.text)).collect()
 }
 
 impl Objects {
