@@ -231,7 +231,12 @@ pub(super) fn cut_warning(column: &str) -> String {
 }
 
 fn has_micros(value: &sql_values::Value) -> bool {
-    matches!(value, sql_values::Value::Timestamp(micros) if micros % 1000 != 0)
+    let sql_values::Value::Timestamp(micros) = value else {
+        return false;
+    };
+
+    // The infinities become text, which loses nothing.
+    micros % 1000 != 0 && !matches!(*micros, i64::MIN | i64::MAX)
 }
 
 fn decimal(precision: i32, scale: i32) -> Schema {
