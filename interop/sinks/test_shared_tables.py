@@ -47,11 +47,11 @@ def test_totals_leave_other_rows_and_columns_alone(dev, target, name):
         f"CREATE TABLE {name}_in (shop int, amount int)",
         f"INSERT INTO {name}_in VALUES (1, 5), (2, 7)",
         f"CREATE SINK {name} FROM ({TOTALS.format(name)}) INTO {into}",
-        "FLUSH",
+        f"FLUSH {name}",
     )
     assert found() == [(1, 5, 1), (2, 7, 0), (9, 9, 1)]
 
-    execute(dev, f"UPDATE {name}_in SET shop = 1", "FLUSH")
+    execute(dev, f"UPDATE {name}_in SET shop = 1", f"FLUSH {name}")
     assert found() == [(1, 12, 1), (9, 9, 1)]
 
     execute(target, f"INSERT INTO {name} VALUES (2, 2, 1)", f"UPDATE {name} SET total = 3")
@@ -232,7 +232,7 @@ def test_an_integer_that_a_float_would_round_stops_the_sink(dev, target, name, i
         f"CREATE TABLE {name} (id int PRIMARY KEY, n bigint)",
         f"INSERT INTO {name} VALUES (1, 0), (2, -7)",
         f"CREATE SINK {name} FROM {name} INTO {into}",
-        f"FLUSH {name}",
+        f"CHECK SINK {name}",
         f"INSERT INTO {name} VALUES (3, {2**53 + 1})",
     )
     await_status(dev, name, f"would round the value {2**53 + 1} of n")
@@ -248,7 +248,7 @@ def test_a_decimal_that_sqlite_would_round_stops_the_sink(dev, name):
         f"CREATE TABLE {name} (id int PRIMARY KEY, n numeric)",
         f"INSERT INTO {name} VALUES (1, 19.90)",
         f"CREATE SINK {name} FROM {name} INTO {into}",
-        f"FLUSH {name}",
+        f"CHECK SINK {name}",
         f"INSERT INTO {name} VALUES (2, 0.12345678901234567891)",
     )
     await_status(dev, name, "would round the value 0.12345678901234567891 of n")
@@ -274,7 +274,7 @@ def test_a_key_that_would_merge_different_texts_is_refused(dev, target, name):
             dev.query(create)
 
     target.query(alter.format("varchar(9)", "nopad_bin"))
-    execute(dev, create, f"FLUSH {name}")
+    execute(dev, create, f"CHECK SINK {name}")
     assert len(target.read(name)) == 3
 
 
