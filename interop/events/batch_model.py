@@ -57,6 +57,8 @@ class Query:
     reads: dict[str, set[str]]
     compute: Callable[[Input], list[Row]]
     divisor: str | None = None
+    # Whether it reads the view `kept`, which rejects the bad sales for it.
+    is_filtered: bool = False
 
     def is_bad(self, topic: str, record: Record) -> bool:
         if record.row is None:
@@ -66,7 +68,8 @@ class Query:
 
     def result(self, log: Log, skips_errors: bool) -> Result:
         """Raises `Withheld` if there is no whole result."""
-        rows = self.compute(Input(self, log, skips_errors or self.kind is Kind.EVENTS))
+        skips_errors |= self.kind is Kind.EVENTS or self.is_filtered
+        rows = self.compute(Input(self, log, skips_errors))
         return {row[self.key]: row for row in rows}
 
 
@@ -141,6 +144,11 @@ def closed_windows(source: Input) -> list[Row]:
     return [it for it in windows if it["window_end"] <= watermark]
 
 
+def kept_windows(source: Input) -> list[Row]:
+    """A sale that the filter leaves out still moves the time of its partition."""
+    return totals((it for it in in_windows(source) if it["cents"] > 100), "window_end", cents)
+
+
 def by_region(source: Input) -> list[Row]:
     shops = {it["shop"]: it for it in source.shops()}
     pairs = [sale | shops[sale["shop"]] for sale in source.sales() if sale["shop"] in shops]
@@ -152,6 +160,7 @@ def first_receipts(source: Input) -> list[Row]:
     return [{"receipt": receipt, "id": number} for receipt, number in firsts.items()]
 
 
+KEPT = "SELECT at, cents FROM sales WHERE cents > 100"
 MINUTES = f"TUMBLE(sales, at, INTERVAL '{WINDOW_S} seconds') GROUP BY window_end"
 COUNT = "{edition} AS edition, count(*) AS n"
 
@@ -180,6 +189,15 @@ QUERIES = [
         key="window_end",
         reads={"sales": {"at", "cents"}},
         compute=lambda it: totals(in_windows(it), "window_end", cents),
+    ),
+    Query(
+        name="kept_minutes",
+        kind=Kind.VIEW,
+        text=f"SELECT window_end, {COUNT}, sum(cents) AS total FROM {MINUTES.replace('sales', 'kept')}",
+        key="window_end",
+        reads={"sales": {"at", "cents"}},
+        compute=kept_windows,
+        is_filtered=True,
     ),
     Query(
         name="regions",

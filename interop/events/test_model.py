@@ -10,7 +10,7 @@ import time
 
 import psycopg
 import pytest
-from batch_model import LATENESS_S, QUERIES, Kind
+from batch_model import KEPT, LATENESS_S, QUERIES, Kind
 from model_input import FIELDS, PARTITIONS, SHOPS, Writer
 from model_output import Output
 from sinks import DurableDev
@@ -40,6 +40,7 @@ class Scenario:
         watermark = f"WATERMARK FOR at AS at - INTERVAL '{LATENESS_S} seconds'"
         dev.query(f"CREATE SOURCE sales (*, {watermark}) FROM KAFKA")
         dev.query("CREATE SOURCE shops (*, PRIMARY KEY (shop)) FROM KAFKA")
+        dev.query(f"CREATE MATERIALIZED VIEW kept WITH (retention = '7 days') AS {KEPT}")
 
         self.outputs = [Output(dev, self.writer, it, it.name) for it in queries]
         self.check()
@@ -219,7 +220,7 @@ def platform():
 
 
 def test_the_main_steps(platform):
-    names = {"regions", "tips", "closings", "large"}
+    names = {"regions", "tips", "closings", "large", "kept_minutes"}
     queries = [it for it in QUERIES if it.name in names]
     steps = [it for it in STEPS if it is not Scenario.stray_sale]
     Scenario(platform, SEED, "shops", queries).take(steps)

@@ -1,5 +1,6 @@
 """Sessions, late rows, and the joins of two streams, as sinks."""
 
+import itertools
 import json
 from collections import defaultdict
 from datetime import datetime
@@ -11,7 +12,7 @@ from health_view import doctor
 from sinks import DurableDev
 
 from suitekit.processes import kill
-from suitekit.waiting import until_matches
+from suitekit.waiting import until, until_matches
 
 CLOSE = " EMIT ON WINDOW CLOSE"
 GAP_S = 30
@@ -182,22 +183,87 @@ def test_a_total_without_windows_has_every_row(dev):
     dev.query("DROP MATERIALIZED VIEW all_beats")
 
 
+def keep(dev, name, query, options=""):
+    dev.query(f"CREATE MATERIALIZED VIEW {name} WITH (retention = '7 days'{options}) AS {query}")
+
+
 def test_a_filter_has_every_row(dev):
     source(dev, "steps")
     query = "SELECT at FROM steps WHERE who = 'a'"
     dev.query(f"CREATE MATERIALIZED VIEW own_steps AS {query}")
-    dev.query(f"CREATE MATERIALIZED VIEW kept_steps WITH (retention = '7 days') AS {query}")
-    dev.query("""CREATE MATERIALIZED VIEW daily_steps AS
-        SELECT count(*) FROM kept_steps GROUP BY date_bin('1 day', at, '2000-01-01')""")
+    keep(dev, "kept_steps", query)
+    sink(dev, "passed_steps", "TABLE kept_steps")
 
-    for seconds in [(10, 50), (10, 20)]:
-        send(dev, "steps", [("a", it) for it in seconds])
-        dev.query("FLUSH own_steps; FLUSH daily_steps")
+    minutes = "SELECT window_end, count(*) AS n FROM TUMBLE(kept_steps, at, '1 minute') GROUP BY 1"
+    sink(dev, "live_steps", minutes + CLOSE)
+    send(dev, "steps", [("a", it) for it in (10, 50, 20, 300)])
+    until("the first minute", lambda: output(dev, "live_steps"))
+    send(dev, "steps", [("a", it) for it in (20, 400)])
+    sink(dev, "later_steps", minutes + CLOSE)
 
+    for name in ["live_steps", "later_steps"]:
+        until_matches(lambda name=name: [it["n"] for it in output(dev, name)], [3, 1])
+        assert len(dev.query(f"SHOW LATE ROWS FROM {name}")) == 1
+
+    dev.query("FLUSH")
     for view in ["own_steps", "kept_steps"]:
         found = dev.query(f"SELECT at FROM public.{view} ORDER BY 1")
-        assert [second_of(at) for (at,) in found] == [10, 10, 20, 50]
-    assert dev.query("TABLE public.daily_steps") == [(4,)]
+        assert [second_of(at) for (at,) in found] == [10, 20, 20, 50, 300, 400]
+    passed = read(dev.addresses["kafka"], "passed_steps")
+    assert [it.headers() for it in passed] == [None] * 6
+
+
+# Each is the query of a view with a retention, whose `{}` stands for the layer below.
+LAYERS = {
+    "chain": ["SELECT who, at FROM {} WHERE who <> 'c'", "SELECT who, at FROM {} WHERE who <> 'b'"],
+    "union": ["SELECT who, at FROM {} UNION ALL SELECT who, at + '90 s' FROM union_others"],
+    "rounded": ["SELECT who, date_bin('20 s', at, '2000-01-01') AS at FROM {}"],
+}
+READERS = [
+    "SELECT window_end, count(*) FROM TUMBLE({0}, at, '1 minute') GROUP BY 1",
+    "SELECT window_end, count(*) FROM HOP({0}, at, '1 minute', '3 minutes') GROUP BY 1",
+    """SELECT a.at, count(*) FROM {0} a JOIN {0} b
+        ON b.who = a.who AND b.at BETWEEN a.at AND a.at + '40 s' GROUP BY 1""",
+]
+
+
+@pytest.mark.parametrize("shape", LAYERS)
+def test_a_reader_of_filters_gives_what_it_gives_over_their_source(dev, dice, shape):
+    """The judge is the same reader over plain views, which are part of its own query."""
+    topics = [f"{shape}_rows", f"{shape}_others"]
+    for topic in topics:
+        dev.command("topic", "create", topic, "--partitions", 2)
+        dev.query(f"""CREATE SOURCE {topic} (who text, at timestamptz,
+            WATERMARK FOR at AS at - INTERVAL '5 s') FROM KAFKA (idle_timeout = 'unlimited')""")
+
+    kept = plain = topics[0]
+    for layer in LAYERS[shape]:
+        keep(dev, f"{kept}_kept", layer.format(kept), ", workers = 2")
+        dev.query(f"CREATE VIEW {plain}_plain AS {layer.format(plain)}")
+        kept += "_kept"
+        plain += "_plain"
+
+    def define(name, rows):
+        for number, reader in enumerate(READERS):
+            dev.query(f"CREATE MATERIALIZED VIEW {shape}_{name}{number} AS {reader.format(rows)}")
+
+    define("live", kept)
+    for start, topic, partition in itertools.product([400, 600, 800], topics, "01"):
+        seconds = [start + 20 * it - dice.choice([0, 0, 10, 70, 300]) for it in range(10)]
+        rows = [{"who": dice.choice("abc"), "at": time_text(it)} for it in seconds]
+        dev.produce(topic, map(json.dumps, rows), "-p", partition)
+    define("later", kept)
+    define("judge", plain)
+
+    def result(name):
+        dev.query(f"FLUSH {shape}_{name}")
+        return dev.query(f"TABLE public.{shape}_{name} ORDER BY 1")
+
+    for number in range(len(READERS)):
+        expected = result(f"judge{number}")
+        assert result(f"live{number}") == expected, READERS[number]
+        assert result(f"later{number}") == expected, READERS[number]
+        assert dev.query(f"SHOW LATE ROWS FROM {shape}_later{number}")
 
 
 def test_pairs_leave_at_once_and_are_not_late_for_a_following_window(dev):

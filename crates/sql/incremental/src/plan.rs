@@ -52,7 +52,7 @@ pub(crate) use group_deletion::GroupMatcher;
 pub use group_deletion::{GroupDeletion, Undeletable};
 pub use join_delay::{JoinDelay, OutputTime};
 pub use narrow_types::NarrowValue;
-pub use open_windows::OpenWindows;
+pub use open_windows::{OpenWindows, OverdueEvents};
 pub use past::{EditTerms, Shortfall, ShortfallKind};
 pub use sharing::{BranchColumns, MissingValue, SharedPart};
 pub use sink::{NOT_APPEND_ONLY, SinkRequest, compile_outer_join_sink, compile_sink};

@@ -95,6 +95,8 @@ pub struct Arrival {
     pub read_ms: i64,
     /// Its event time, unless that is NULL.
     pub time_micros: Option<i64>,
+    /// The [limit](SourceClock::limit) that it has missed in a view that has passed it on.
+    pub inherited_limit: Option<i64>,
 }
 
 /// The times of the slowest and the fastest among some partitions of a source.
@@ -219,12 +221,13 @@ struct Quiet {
 }
 
 impl SourceClock {
-    /// Returns the earliest time that the next row of a partition may have.
-    pub fn limit(&self, partition: i32, rules: &WatermarkRules) -> Option<i64> {
-        let time = self.partitions.get(&partition).and_then(|it| it.time);
+    /// Returns the earliest time at which a row is in order.
+    pub fn limit(&self, row: Arrival, rules: &WatermarkRules) -> Option<i64> {
+        let time = self.partitions.get(&row.partition).and_then(|it| it.time);
         time.filter(|_| !self.is_derived)
             .map(|it| it.saturating_sub(rules.lateness_micros))
             .max(self.watermark)
+            .max(row.inherited_limit)
     }
 
     /// Takes note of a row, and returns whether it is on time. One without a time never is.
@@ -239,7 +242,7 @@ impl SourceClock {
         rules: &WatermarkRules,
         mut is_excused: impl FnMut(i64, i64) -> bool,
     ) -> bool {
-        let limit = self.limit(row.partition, rules);
+        let limit = self.limit(row, rules);
         let is_on_time = row
             .time_micros
             .is_some_and(|time| limit.is_none_or(|limit| time >= limit || is_excused(time, limit)));
@@ -397,6 +400,7 @@ mod tests {
                 written_ms: 0,
                 read_ms: 0,
                 time_micros: Some(time),
+                inherited_limit: None,
             },
             &RULES,
         )
@@ -482,6 +486,7 @@ mod tests {
                     written_ms,
                     read_ms: 50,
                     time_micros: Some(written_ms * 1000),
+                    inherited_limit: None,
                 };
                 assert!(clock.admit(row, &rules));
             }

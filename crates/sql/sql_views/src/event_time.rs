@@ -13,12 +13,14 @@
 //!    a backlog from an idle partition.
 //! 3. The times travel with the first barrier, so all workers end the epoch with the same
 //!    watermarks. In a topic that queries or views write, a time counts only after they have caught
-//!    up (`settling.rs`).
+//!    up (`settling.rs`). A view with `retention` marks the events that are out of order
+//!    (`limit_header.rs`).
 //! 4. Each operator completes its output, and `operators/expiring.rs` then deletes the state whose
 //!    timers are due. That retracts nothing, so closed results stay.
 use super::{
     exchange::{Exchange, PUBLISHER},
     job::{SourceFormat, ViewJob},
+    limit_header,
     lookup_wait::{EarlyVerdict, LookupWait, RequestCatchUp, Verdict},
     report::Report,
     results::{Failure, FailureOrigin, failure_change},
@@ -27,7 +29,8 @@ use super::{
 use bytes::Bytes;
 use client::TopicPartition;
 use incremental::{
-    Arrival, Holder, OpenWindows, SourceClock, TimeSpread, WatermarkRules, Watermarks,
+    Arrival, Holder, OpenWindows, OverdueEvents, SourceClock, TimeSpread, WatermarkRules,
+    Watermarks,
 };
 use query::{SqlState, Value};
 use serde::{Deserialize, Serialize};
@@ -134,13 +137,25 @@ impl Times {
     }
 }
 
+/// How a row counts in spite of its time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Admission {
+    /// The number of its windows of `HOP` that have closed.
+    pub closed_windows: i64,
+    /// If it is out of order: the limit by which the view's readers must judge its events.
+    pub limit_for_readers: Option<i64>,
+}
+
 /// By the index of their source.
 pub(crate) type Clocks = BTreeMap<usize, SourceClock>;
 
 pub(crate) struct EventTime {
     job: Arc<ViewJob>,
     pub clocks: Clocks,
+    /// These decide once the upgrade is confirmed.
     open_windows: OpenWindows,
+    /// These decide until then. They also have each window that only a reader closes.
+    all_windows: OpenWindows,
     /// By the index of their source.
     settling: BTreeMap<usize, Settling>,
     /// The topics in which rows are looked up. For a stored table, it is the journal.
@@ -179,7 +194,8 @@ impl EventTime {
         Self {
             job: Arc::clone(job),
             clocks: Clocks::new(),
-            open_windows: job.plan.open_windows(),
+            open_windows: job.plan.open_windows(OverdueEvents::PassedOn),
+            all_windows: job.plan.open_windows(OverdueEvents::LeftOut),
             settling: BTreeMap::new(),
             lookup_topics: job
                 .plan
@@ -220,19 +236,18 @@ impl EventTime {
         }
     }
 
-    /// Returns the number of a row's windows that have closed, or `None` if it counts in no result.
-    /// [`Self::keep_late_rows`] must follow.
+    /// Returns `None` if a row counts in no result. [`Self::keep_late_rows`] must follow.
     pub(crate) fn admit(
         &mut self,
         source: usize,
         (partition, record): (i32, &InputRecord),
         row: &[Value],
-    ) -> Option<i64> {
+    ) -> Option<Admission> {
         let (Some(timed), Some(column)) = (
             self.job.event_time.sources.get(&source),
             self.job.plan.sources()[source].event_time,
         ) else {
-            return Some(0);
+            return Some(Admission::default());
         };
 
         let time_micros = (!row[column].is_null()).then(|| row[column].as_int());
@@ -241,23 +256,37 @@ impl EventTime {
             written_ms: record.timestamp,
             read_ms: self.read_ms,
             time_micros,
+            inherited_limit: limit_header::read(&record.headers).filter(|_| timed.is_inherited),
         };
         let clock = self.clocks.entry(source).or_default();
-        let can_close = self.open_windows.can_close(source);
-        let is_passed_on =
-            self.open_windows.are_left_to_readers() && self.job.is_upgrade_confirmed.load(Relaxed);
-        if is_passed_on || (!can_close && self.job.counts_rows_in_any_order()) {
+        let limit = clock.limit(arrival, &timed.rules);
+
+        // An earlier release can read neither of the marks that a row gets here.
+        let is_confirmed = self.job.is_upgrade_confirmed.load(Relaxed);
+        let windows = if is_confirmed {
+            &mut self.open_windows
+        } else {
+            &mut self.all_windows
+        };
+        let missed_limit = limit.filter(|limit| time_micros.is_some_and(|time| time < *limit));
+        let admission = Admission {
+            closed_windows: 0,
+            limit_for_readers: missed_limit
+                .filter(|_| is_confirmed)
+                .and_then(|limit| windows.limit_for_readers(source, limit)),
+        };
+
+        let can_close = windows.can_close(source);
+        if !can_close && self.job.counts_rows_in_any_order() {
             clock.note(arrival, &timed.rules);
-            return Some(0);
+            return Some(admission);
         }
 
-        let has_open_window =
-            |time, limit| can_close && self.open_windows.contain(source, time, limit);
+        let has_open_window = |time, limit| can_close && windows.contain(source, time, limit);
         if clock.admit_excusing(arrival, &timed.rules, has_open_window) {
-            return Some(0);
+            return Some(admission);
         }
 
-        let limit = clock.limit(partition, &timed.rules);
         let late = LateRecord {
             topic: self.job.sources[source].topic.clone(),
             partition,
@@ -272,12 +301,13 @@ impl EventTime {
             .value;
         self.late.push((late, value));
 
-        // An earlier release would take the mark of such a row for a column.
-        if !self.job.is_upgrade_confirmed.load(Relaxed) {
+        if !is_confirmed {
             return None;
         }
-        self.open_windows
-            .closed_before_open(source, time_micros?, limit?)
+        Some(Admission {
+            closed_windows: windows.closed_before_open(source, time_micros?, limit?)?,
+            ..admission
+        })
     }
 
     /// Writes the late records of a source to their topic, and tells the readers of the view.
@@ -532,7 +562,7 @@ impl EventTime {
             .event_time
             .sources
             .iter()
-            .filter(|(source, _)| self.open_windows.can_close(**source))
+            .filter(|(source, _)| self.all_windows.can_close(**source))
             .filter_map(|(&source, timed)| {
                 let clock = self.clocks.get(&source)?;
                 let silent_since = clock

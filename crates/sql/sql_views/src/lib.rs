@@ -60,6 +60,7 @@ mod exchange;
 mod growth;
 mod job;
 mod journal_feed;
+mod limit_header;
 mod limits;
 mod lookup_wait;
 mod marker;

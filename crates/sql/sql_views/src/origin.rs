@@ -4,6 +4,9 @@ use bytes::Bytes;
 use query::Value;
 use streams::{Headers, InputRecord};
 
+/// Stands among the headers for [`Origin::limit_for_readers`]. It is not UTF-8, as their names are.
+const LIMIT_NAME: &[u8] = &[0xff];
+
 /// A record, and the source as which it is read.
 #[derive(Clone, Copy)]
 pub(crate) struct Place<'a> {
@@ -15,7 +18,7 @@ pub(crate) struct Place<'a> {
 impl Place<'_> {
     /// Returns the origin of its rows. Only a dead letter and the format `original` need the
     /// record's value.
-    pub(crate) fn to_origin(self, keeps_value: bool) -> Value {
+    pub(crate) fn to_origin(self, keeps_value: bool, limit_for_readers: Option<i64>) -> Value {
         let InputRecord {
             offset,
             timestamp,
@@ -35,6 +38,10 @@ impl Place<'_> {
             write_field(name.as_bytes(), &mut bytes);
             write_nullable(value.as_deref(), &mut bytes);
         }
+        if let Some(limit) = limit_for_readers {
+            write_field(LIMIT_NAME, &mut bytes);
+            write_number(limit, &mut bytes);
+        }
         Value::Bytes(bytes.into())
     }
 }
@@ -44,6 +51,8 @@ pub(crate) struct Origin {
     source: usize,
     partition: i32,
     record: InputRecord,
+    /// Set if its row was out of order, in a view that passes a watermark on.
+    pub limit_for_readers: Option<i64>,
 }
 
 impl Origin {
@@ -57,9 +66,15 @@ impl Origin {
         let value = split_nullable(&mut rest)?.into_bytes();
 
         let mut headers = Vec::new();
+        let mut limit_for_readers = None;
         while !rest.is_empty() {
-            let name = str::from_utf8(split_field(&mut rest)?).ok()?;
-            headers.push((name.to_owned(), split_nullable(&mut rest)?.into_bytes()));
+            let name = split_field(&mut rest)?;
+            if name == LIMIT_NAME {
+                limit_for_readers = Some(split_number(&mut rest)?);
+            } else {
+                let name = str::from_utf8(name).ok()?.to_owned();
+                headers.push((name, split_nullable(&mut rest)?.into_bytes()));
+            }
         }
 
         Some(Self {
@@ -72,6 +87,7 @@ impl Origin {
                 value,
                 headers: Headers::from_iter(headers),
             },
+            limit_for_readers,
         })
     }
 

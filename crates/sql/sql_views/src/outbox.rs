@@ -18,6 +18,7 @@
 use super::{
     error::{Error, Result},
     job::ViewJob,
+    limit_header,
     limits::RecordShape,
     origin::{Origin, Place},
     rejections::{FailedStep, RejectedEntry, Rejection},
@@ -120,10 +121,13 @@ impl Outbox {
     pub(crate) fn emit_all(&mut self, place: Place<'_>, rows: &[Vec<Value>]) -> Result<()> {
         let count_before = self.batch.events.len();
         for row in rows {
-            if let Err(error) = self
-                .batch
-                .add(&self.job, self.now_ms, Some(place), None, row)
-            {
+            if let Err(error) = self.batch.add(
+                &self.job,
+                self.now_ms,
+                Some(place),
+                EventTimes::default(),
+                row,
+            ) {
                 self.batch.events.truncate(count_before);
                 return self.reject_unwritable(error, Some(place), row);
             }
@@ -134,7 +138,13 @@ impl Outbox {
     /// Passes a record without a value on.
     pub(crate) fn emit_tombstone(&mut self, place: Place<'_>) -> Result<()> {
         self.batch
-            .add(&self.job, self.now_ms, Some(place), None, &[])
+            .add(
+                &self.job,
+                self.now_ms,
+                Some(place),
+                EventTimes::default(),
+                &[],
+            )
             .or_else(|error| self.reject_unwritable(error, Some(place), &[]))
     }
 
@@ -146,9 +156,13 @@ impl Outbox {
 
         let event = event_of(origin)?;
         let place = event.as_ref().map(Origin::place);
-        let closing_time = event.is_none().then_some(origin);
+        let limit = event.as_ref().and_then(|it| it.limit_for_readers);
+        let times = EventTimes {
+            closing_time: event.is_none().then_some(origin),
+            missed_limit: limit.filter(|it| self.job.plan.is_event_before(row, *it)),
+        };
         self.batch
-            .add(&self.job, self.now_ms, place, closing_time, row)
+            .add(&self.job, self.now_ms, place, times, row)
             .or_else(|error| self.reject_unwritable(error, place, row))
     }
 
@@ -317,6 +331,15 @@ fn event_of(origin: &Value) -> Result<Option<Origin>> {
     }
 }
 
+/// What the operators know about the time of an event.
+#[derive(Clone, Copy, Default)]
+struct EventTimes<'a> {
+    /// Set for a closed group, which comes from no single record.
+    closing_time: Option<&'a Value>,
+    /// Set if the view's readers must know that it is out of order.
+    missed_limit: Option<i64>,
+}
+
 #[derive(Default)]
 struct Batch {
     events: Vec<Event>,
@@ -364,7 +387,7 @@ impl Batch {
         job: &ViewJob,
         now_ms: i64,
         place: Option<Place<'_>>,
-        closing_time: Option<&Value>,
+        times: EventTimes<'_>,
         row: &[Value],
     ) -> WriteResult<()> {
         let sink = job.sink().expect("only a sink emits");
@@ -372,7 +395,7 @@ impl Batch {
         let chosen_time = sink.timestamp.map(|column| &row[column]);
         let timestamp = match chosen_time
             .into_iter()
-            .chain(closing_time)
+            .chain(times.closing_time)
             .find(|it| !it.is_null())
         {
             Some(time) => timestamp_of(time)?,
@@ -423,7 +446,7 @@ impl Batch {
         };
 
         let keeps_record = sink.passes_values() && sink.key.is_none() && sink.headers.is_none();
-        let headers = if keeps_record {
+        let mut headers = if keeps_record {
             headers
         } else {
             let inherited = |is_passed: bool| record.filter(|_| is_passed).map(|it| &it.headers);
@@ -433,6 +456,9 @@ impl Batch {
                 inherited(sink.passes_values()),
             )
         };
+        if let Some(limit) = times.missed_limit {
+            limit_header::write(&mut headers, limit);
+        }
 
         job.limits.results.check(RecordShape {
             key_bytes: key.as_ref().map(Part::len),

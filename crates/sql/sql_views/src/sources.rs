@@ -10,7 +10,7 @@ use super::{
     decoders::{Decoders, TableRow, decode_table, rejection_reason, threads_for},
     deletions::Retention,
     error::{Error, Result},
-    event_time::{EventTime, Times},
+    event_time::{Admission, EventTime, Times},
     exchange::Exchange,
     job::{Decoded, EncodedRow, Fault, Horizon, SourceFormat, SourceRow, ViewJob},
     marker::CoveringMarker,
@@ -490,13 +490,18 @@ impl Sources {
                     partition,
                     records,
                 )?) {
-                    let Some(mut row) = self.route(place, decoded, exchange)? else {
+                    let Some((mut values, admission)) = self.route(place, decoded, exchange)?
+                    else {
                         continue;
                     };
                     if takes_origins {
-                        row.values.insert(0, place.to_origin(keeps_values));
+                        let origin = place.to_origin(keeps_values, admission.limit_for_readers);
+                        values.insert(0, origin);
                     }
-                    rows.push(row);
+                    rows.push(StreamRow {
+                        values,
+                        closed_windows: admission.closed_windows,
+                    });
                 }
             }
         }
@@ -508,7 +513,7 @@ impl Sources {
         place: Place<'_>,
         decoded: Decoded,
         exchange: &mut Exchange,
-    ) -> Result<Option<StreamRow>> {
+    ) -> Result<Option<(Vec<Value>, Admission)>> {
         self.note_correction(place.source, &decoded, exchange);
         if let Some(fault) = decoded.fault
             && !self.is_replaying
@@ -531,12 +536,9 @@ impl Sources {
                 self.read_times
                     .note(place.source, (place.partition, place.record.offset), &row);
                 let record = (place.partition, place.record);
-                if let Some(closed_windows) = self.event_time.admit(place.source, record, &row) {
+                if let Some(admission) = self.event_time.admit(place.source, record, &row) {
                     let screened = self.screen(place, row, exchange)?;
-                    return Ok(screened.map(|values| StreamRow {
-                        values,
-                        closed_windows,
-                    }));
+                    return Ok(screened.map(|values| (values, admission)));
                 }
             }
 

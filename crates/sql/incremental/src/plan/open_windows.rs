@@ -6,6 +6,9 @@
 //!
 //! With `HOP`, the first windows of a row can have closed while the later ones are open. Such a row
 //! carries their number to the step that repeats it for each window, which leaves them out.
+//!
+//! A view with `retention` also has a frontier for its readers. A row that it passes on at once need
+//! not keep to that frontier, because it can take its limit along, and let each reader decide.
 use super::{Step, StepKind, ViewPlan};
 use query::algebra::{Expression, Frontier, JoinTiming, Operation, RowEvaluator};
 use std::iter::repeat_n;
@@ -17,9 +20,19 @@ pub struct OpenWindows {
     frontiers: Vec<Vec<Frontier>>,
     /// For each source, the windows of `HOP`, if its time closes nothing else.
     hops: Vec<Option<Hop>>,
-    /// Whether any operator forgets rows.
-    frees_state: bool,
+    /// For each source, the parts of the readers' frontier that follow its watermark.
+    reader_frontiers: Vec<Vec<Frontier>>,
     evaluator: RowEvaluator,
+}
+
+/// What a view with `retention` does about a row that is before its readers' watermark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OverdueEvents {
+    /// It leaves the row out as late, as release 0.5.0 does.
+    LeftOut,
+    /// It passes the row on with [its limit](OpenWindows::limit_for_readers), if no operator holds
+    /// it back.
+    PassedOn,
 }
 
 #[derive(Debug, PartialEq)]
@@ -35,9 +48,13 @@ impl OpenWindows {
         !self.frontiers[source].is_empty()
     }
 
-    /// Whether watermarks only pass through to its readers, which know what they have closed.
-    pub fn are_left_to_readers(&self) -> bool {
-        !self.frees_state
+    /// Turns the limit that a row of a source has met into one for the watermarked column of its
+    /// events. That is never before the watermark that the readers get.
+    pub fn limit_for_readers(&mut self, source: usize, limit_micros: i64) -> Option<i64> {
+        let parts = self.reader_frontiers[source].iter();
+        let limits =
+            parts.map(|it| it.at(&vec![Some(limit_micros); source + 1], &mut self.evaluator));
+        limits.min()?
     }
 
     /// Whether a watermark leaves all windows open that a row of a source with this time is in.
@@ -77,28 +94,30 @@ impl OpenWindows {
 
 impl ViewPlan {
     /// Returns what decides about the rows that come after their watermark.
-    pub fn open_windows(&self) -> OpenWindows {
+    pub fn open_windows(&self, overdue: OverdueEvents) -> OpenWindows {
+        let sources = || 0..self.sources().len();
+        let frontiers = Vec::from_iter(sources().map(|it| self.frontiers_for(it, overdue)));
+
         OpenWindows {
-            frontiers: (0..self.sources().len())
-                .map(|source| self.frontiers_for(source))
+            hops: sources()
+                .map(|it| self.hop_of(it, &frontiers[it]))
                 .collect(),
-            hops: (0..self.sources().len())
-                .map(|source| self.hop_of(source))
+            frontiers,
+            reader_frontiers: sources()
+                .map(|it| self.reader_frontiers(it).collect())
                 .collect(),
-            frees_state: self.0.layout.steps.iter().any(|it| !it.expiries.is_empty()),
             evaluator: self.evaluator(usize::MAX),
         }
     }
 
     /// Returns `None` unless each row of a source passes on into the same windows of `HOP`, and
     /// all that its watermark closes follows their bounds.
-    fn hop_of(&self, source: usize) -> Option<Hop> {
+    fn hop_of(&self, source: usize, frontiers: &[Frontier]) -> Option<Hop> {
         self.sources()[source].event_time?;
         let scan = StepKind::Compute(Operation::Scan(source));
         let first = self.0.layout.steps.iter().position(|it| it.kind == scan)?;
         let hop = self.hop_after(first, &[(Operation::Scan(source), Vec::new())])?;
 
-        let frontiers = self.frontiers_for(source);
         let follows_windows = frontiers.iter().all(|it| it.moves_with(&hop.first_start));
         follows_windows.then_some(hop)
     }
@@ -134,22 +153,27 @@ impl ViewPlan {
         hops.iter().all(|it| *it == hop).then_some(hop)
     }
 
-    /// Returns all that its operators and its readers derive from the watermark of a source.
-    fn frontiers_for(&self, source: usize) -> Vec<Frontier> {
+    /// Returns all that the rows of a source must keep to, as it follows from their watermark.
+    fn frontiers_for(&self, source: usize, overdue: OverdueEvents) -> Vec<Frontier> {
         let expiries = self.0.layout.steps.iter().flat_map(|step| &step.expiries);
-        let of_operators = expiries.flat_map(|it| &it.deadlines).map(|it| &it.frontier);
-        let of_readers = self.0.result_time.iter().map(|it| &it.frontier);
+        let deadlines = expiries.flat_map(|it| &it.deadlines);
+        let of_operators = deadlines.flat_map(|it| it.frontier.parts_for(source));
+
+        let readers_decide = overdue == OverdueEvents::PassedOn && self.passes_at_once(source);
+        let of_readers = self.reader_frontiers(source).filter(|_| !readers_decide);
 
         let mut frontiers = Vec::new();
-        for part in of_operators
-            .chain(of_readers)
-            .flat_map(|it| it.parts_for(source))
-        {
+        for part in of_operators.chain(of_readers) {
             if !frontiers.contains(&part) {
                 frontiers.push(part);
             }
         }
         frontiers
+    }
+
+    fn reader_frontiers(&self, source: usize) -> impl Iterator<Item = Frontier> {
+        let time = self.0.result_time.iter();
+        time.flat_map(move |it| it.frontier.parts_for(source))
     }
 }
 

@@ -4,7 +4,7 @@ use super::{
     suits_key,
 };
 use query::{
-    Catalog, Column, Error, Options, Result, SqlState,
+    Catalog, Column, Error, Options, Result, SqlState, Value,
     algebra::{self, Graph, JoinTiming, JoinType, Operation, Rules, Source, has_one_form},
 };
 use std::{collections::BTreeSet, sync::Arc};
@@ -19,7 +19,7 @@ pub struct SinkRequest<'a> {
     pub appends: Option<bool>,
     /// The columns of their key, if it names any.
     pub key: &'a [usize],
-    /// Whether their readers get a watermark, if a column has one. Late rows are then left out.
+    /// Whether their readers get a watermark, if a column has one.
     pub passes_watermark: bool,
 }
 
@@ -342,6 +342,12 @@ impl ViewPlan {
         Some(&self.columns()[self.0.result_time.as_ref()?.column])
     }
 
+    /// Whether the time of an event, in that column, is before a limit.
+    pub fn is_event_before(&self, row: &[Value], limit_micros: i64) -> bool {
+        let time = self.0.result_time.as_ref().map(|it| &row[it.column]);
+        time.is_some_and(|it| !it.is_null() && it.as_int() < limit_micros)
+    }
+
     /// Returns that watermark, given the one of each source.
     pub fn result_watermark(&self, times: &[Option<i64>]) -> Option<i64> {
         self.0
@@ -384,6 +390,16 @@ impl ViewPlan {
         self.reaches(source, |kind, port| {
             let has_state = matches!(kind, StepKind::Compute(it) if !it.is_stateless());
             (has_state && !(is_lookup(kind) && port == 0)).then_some(true)
+        })
+    }
+
+    /// Whether each event that a row of this source causes leaves at once, with that row's origin.
+    pub(super) fn passes_at_once(&self, source: usize) -> bool {
+        !self.reaches(source, |kind, port| match kind {
+            _ if is_lookup(kind) => (port == 1).then_some(false),
+            StepKind::Compute(Operation::Top(top)) if top.by_arrival => None,
+            StepKind::Compute(operation) => (!operation.is_stateless()).then_some(true),
+            _ => None,
         })
     }
 

@@ -89,6 +89,16 @@ impl Database {
         })
     }
 
+    /// Plans a materialized view with `retention`.
+    pub(super) fn retained_view(&self, sql: &str) -> ViewPlan {
+        let request = SinkRequest {
+            appends: Some(true),
+            key: &[],
+            passes_watermark: true,
+        };
+        compile_sink(sql, self, &self.options(), &plan_options(1), request).unwrap()
+    }
+
     pub(super) fn query(&self, sql: &str) -> Result<Vec<Row>> {
         let statement = query::prepare(sql, &[], self, &self.options())?;
         let mut cursor = statement.execute(Vec::new(), Arc::new(self.clone()), &self.options())?;

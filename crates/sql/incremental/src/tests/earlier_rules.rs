@@ -1,5 +1,6 @@
 //! Statements that replace a view of an earlier release.
 use super::{Database, plan};
+use crate::OverdueEvents;
 use crate::ViewPlan;
 use query::algebra::Rules;
 use std::slice;
@@ -37,7 +38,12 @@ fn a_filter_closes_nothing_but_a_stored_one_keeps_its_state() {
     let stored = stored_by(Rules::SmallState, sql);
     let plans = Database::default().plans_after(slice::from_ref(&stored), sql);
 
-    assert!(!plans.fresh.open_windows().can_close(0));
+    assert!(
+        !plans
+            .fresh
+            .open_windows(OverdueEvents::PassedOn)
+            .can_close(0)
+    );
     assert!(plans.for_stored_state.unwrap().runs_like(&stored));
 }
 

@@ -1,5 +1,6 @@
 //! Watermarks free state, and change no result, wherever a subtask pauses or restarts.
 use super::{Cluster, Database, Random, Row, Update, database::TIMED_STREAMS, entry_count};
+use crate::OverdueEvents;
 use query::Value;
 
 pub(super) const SECOND: i64 = 1_000_000;
@@ -248,7 +249,10 @@ fn the_advice_for_match_recognize_runs() {
 fn a_row_is_excused_while_all_its_windows_are_open() {
     let sql = "SELECT window_end, count(*) FROM TUMBLE(asks, t, '60 s') GROUP BY 1 UNION ALL \
         SELECT window_end, count(*) FROM TUMBLE(asks, t, '20 s', '5 s') GROUP BY 1 EMIT ON WINDOW CLOSE";
-    let mut windows = Database::default().plan(sql, 1).unwrap().open_windows();
+    let mut windows = Database::default()
+        .plan(sql, 1)
+        .unwrap()
+        .open_windows(OverdueEvents::PassedOn);
     for (time, watermark, is_open) in [
         (45, 59, true),
         (44, 59, false),
@@ -273,7 +277,10 @@ fn no_row_is_excused_that_would_change_a_closed_result() {
         "SELECT date_trunc('hour', a.t), count(*) FROM asks a JOIN bids b \
          ON b.t BETWEEN a.t AND a.t + interval '1 s' GROUP BY 1",
     ] {
-        let mut windows = Database::default().plan(sql, 1).unwrap().open_windows();
+        let mut windows = Database::default()
+            .plan(sql, 1)
+            .unwrap()
+            .open_windows(OverdueEvents::PassedOn);
         assert!(windows.can_close(0), "{sql}");
         assert!(!windows.contain(0, 59 * SECOND, 60 * SECOND), "{sql}");
     }
@@ -282,7 +289,10 @@ fn no_row_is_excused_that_would_change_a_closed_result() {
 #[test]
 fn a_row_of_hop_skips_only_its_closed_windows() {
     let closed = |sql: &str, time: i64| {
-        let mut windows = Database::default().plan(sql, 1).unwrap().open_windows();
+        let mut windows = Database::default()
+            .plan(sql, 1)
+            .unwrap()
+            .open_windows(OverdueEvents::PassedOn);
         windows.closed_before_open(0, time * SECOND, 61 * SECOND)
     };
 
@@ -312,5 +322,40 @@ fn a_row_of_hop_skips_only_its_closed_windows() {
 fn a_total_without_windows_closes_nothing() {
     let sql = "SELECT n, count(*) FROM asks GROUP BY 1";
     let plan = Database::default().plan(sql, 1).unwrap();
-    assert!(!plan.open_windows().can_close(0));
+    assert!(!plan.open_windows(OverdueEvents::PassedOn).can_close(0));
+}
+
+#[test]
+fn readers_decide_about_a_row_that_leaves_at_once() {
+    let windows = |sql: &str, overdue| Database::default().retained_view(sql).open_windows(overdue);
+
+    let filter = "SELECT t FROM asks WHERE n > 0";
+    assert!(!windows(filter, OverdueEvents::PassedOn).can_close(0));
+    assert!(windows(filter, OverdueEvents::LeftOut).can_close(0));
+
+    // It forgets only the keys of past hours.
+    let firsts = "SELECT DISTINCT ON (n, date_trunc('hour', t)) t FROM asks";
+    let mut hours = windows(firsts, OverdueEvents::PassedOn);
+    assert!(hours.contain(0, SECOND, 3599 * SECOND));
+    assert!(!hours.contain(0, SECOND, 3600 * SECOND));
+
+    let pairs = "SELECT b.t FROM asks a JOIN bids b ON b.t BETWEEN a.t AND a.t + interval '1 s'";
+    assert!(!windows(pairs, OverdueEvents::PassedOn).contain(1, SECOND, 2 * SECOND));
+}
+
+#[test]
+fn the_limit_of_a_row_changes_as_its_time_does() {
+    let union = "SELECT t FROM asks UNION ALL SELECT t + interval '5 s' FROM bids";
+    for (sql, source, expected) in [
+        ("SELECT n FROM asks", 0, None),
+        ("SELECT t FROM asks", 0, Some(70)),
+        ("SELECT date_trunc('minute', t) FROM asks", 0, Some(60)),
+        (union, 0, Some(70)),
+        (union, 1, Some(75)),
+    ] {
+        let plan = Database::default().retained_view(sql);
+        let mut windows = plan.open_windows(OverdueEvents::PassedOn);
+        let limit = windows.limit_for_readers(source, 70 * SECOND);
+        assert_eq!(limit, expected.map(|it| it * SECOND), "{sql}");
+    }
 }

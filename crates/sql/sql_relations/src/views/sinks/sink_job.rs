@@ -12,9 +12,10 @@ use row_formats::{
 use schema::registry::Registry;
 use sql_catalog::{
     catalog::{
-        definition::{Definition, DefinitionKind},
+        definition::{Definition, DefinitionKind, ViewSource},
         objects::Objects,
         sink::{RecordLayout, SinkOutput, ValueEncoding},
+        source::RecordFormat,
     },
     views::quotients::quotient_columns,
 };
@@ -77,7 +78,8 @@ pub(crate) fn sink_job(
 }
 
 /// An event must not show what its query leaves out: a key that is a column, or the headers of a
-/// webhook's request, which can name its sender.
+/// webhook's request, which can name its sender. Those of a view with `retention` are about its own
+/// watermark.
 fn inherited_parts(
     view: &Definition,
     output: &SinkOutput,
@@ -88,6 +90,8 @@ fn inherited_parts(
         let has_requests = objects
             .sources()
             .any(|(_, it)| it.webhook().is_some() && it.rows.topic == source.topic());
+        let is_view =
+            matches!(source, ViewSource::Topic(it) if it.format == RecordFormat::TableRows);
         let key = match (output.inherits_parts, view.hides_key_of(index)) {
             (true, false) => InheritedKey::Kept,
             (true, true) if view.needs_key_choice() => InheritedKey::Undecided,
@@ -95,7 +99,7 @@ fn inherited_parts(
         };
         all.push(InheritedParts {
             key,
-            has_headers: output.inherits_parts && !has_requests,
+            has_headers: output.inherits_parts && !has_requests && !is_view,
         });
     }
     all
