@@ -19,6 +19,7 @@ pub mod files;
 pub mod fs;
 pub mod gssapi;
 pub mod machine;
+pub mod memory;
 pub mod network;
 pub mod process;
 mod random;

@@ -1,7 +1,7 @@
 //! This process and those that it starts: limits, groups and ends.
 mod usage;
 
-pub use usage::Usage;
+pub use usage::{Usage, anonymous_bytes};
 
 use crate::system::process as system;
 use std::{

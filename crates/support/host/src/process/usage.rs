@@ -59,6 +59,12 @@ impl Usage {
     }
 }
 
+/// Returns the size of the heap and the stacks, which the kernel cannot drop when memory is short.
+pub fn anonymous_bytes() -> Option<u64> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    number_after(&status, "RssAnon:").map(|kib| kib * 1024)
+}
+
 /// Returns the field with this number, as `man proc` counts. The second field is the name, which
 /// can contain blanks.
 fn field_after_name(stat: &str, number: usize) -> Option<u64> {
