@@ -9,7 +9,7 @@ import org.apache.flink.table.api.TableEnvironment;
 
 /**
  * Runs jobs of Flink SQL in one JVM, so that it stays warm. Each connection sends statements, one on a line. The last one is a job, and the
- * response is `done` when that has ended.
+ * response is `done` when that has ended. A line `SET key=value` changes a setting for that job.
  *
  * <p>Arguments: the port, and the interval of checkpoints in milliseconds.
  */
@@ -39,7 +39,12 @@ public class FlinkSql {
             var lines = new BufferedReader(new InputStreamReader(client.getInputStream(), StandardCharsets.UTF_8));
             TableEnvironment environment = TableEnvironment.create(configuration);
             for (String statement : lines.lines().toList()) {
-                environment.executeSql(statement).await();
+                if (statement.startsWith("SET ")) {
+                    String[] setting = statement.substring("SET ".length()).split("=", 2);
+                    environment.getConfig().set(setting[0], setting[1]);
+                } else {
+                    environment.executeSql(statement).await();
+                }
             }
             return "done";
         } catch (Exception error) {

@@ -2,9 +2,7 @@
 
 import argparse
 import json
-import os
 import random
-import socket
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
@@ -13,13 +11,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 import tpch
-from servers import HERE
 from view_fixtures import Row, Table, broker, command, kafka, produce, statuses
 
+from suitekit.flink import FlinkSql
 from suitekit.measurements import CpuTimer, report
-from suitekit.ports import free_port
-from suitekit.processes import kill, peak_memory_mib, start, stop
-from suitekit.servers import MAINSTEM, Server, SqlServer, folder
+from suitekit.processes import peak_memory_mib, start, stop
+from suitekit.servers import MAINSTEM, Server, SqlServer
 
 STATE_BUDGET = 32 << 20
 PANELS = 20
@@ -260,16 +257,11 @@ class SharedTable(Table):
         )
 
 
-def run_in_flink(port: int, tables: list[str], query: str) -> None:
+def flink_job(query: str) -> str:
     """Flink keeps its state on the heap, and discards the results."""
     if "LIMIT" not in query:
         query = query.rpartition("ORDER BY")[0]
-    job = f"CREATE TABLE results WITH ('connector' = 'blackhole') AS SELECT * FROM ({query})"
-    with socket.create_connection(("127.0.0.1", port)) as connection:
-        connection.sendall("\n".join([*tables, job]).encode())
-        connection.shutdown(socket.SHUT_WR)
-        response = connection.makefile().read()
-    assert response == "done", response
+    return f"CREATE TABLE results WITH ('connector' = 'blackhole') AS SELECT * FROM ({query})"
 
 
 def backfills(server: SqlServer, tables: list[Table]) -> dict[int, float]:
@@ -326,37 +318,21 @@ def queries(server: SqlServer, scale: float) -> None:
 
 
 def costs_in_flink(tables: list[SharedTable]) -> dict[int, float]:
-    port, classes = free_port(), os.environ["FLINK_CLASSES"]
-    flink = start(
-        "java",
-        "-Xmx3g",
-        "-XX:-UseDynamicNumberOfCompilerThreads",
-        f"-Djava.io.tmpdir={folder()}",
-        "-cp",
-        classes,
-        HERE.parent / "bench/FlinkSql.java",
-        port,
-        10_000,
-        stdout=subprocess.PIPE,
-    )
-    flink.stdout.readline()
-
+    flink = FlinkSql()
     full = [table.for_flink("flink") for table in tables]
     empty = [table.for_flink("empty") for table in tables]
 
     def cost(declarations: list[str], query: str) -> float:
-        timer = CpuTimer(flink.pid)
         of_broker = CpuTimer(broker().process.pid)
-        run_in_flink(port, declarations, query)
-        return timer.seconds() * (1 - timer.jit_share()) + of_broker.seconds()
+        return flink.run([*declarations, flink_job(query)]) + of_broker.seconds()
 
     # The first run warms the JVM up. Its compilers, and planning and starting a job, do not count.
     costs = {}
     for number in TPCH_QUERIES:
         query = tpch.statements(number)[-1]
-        run_in_flink(port, full, query)
+        cost(full, query)
         costs[number] = cost(full, query) - cost(empty, query)
-    kill(flink)
+    flink.stop()
     return costs
 
 

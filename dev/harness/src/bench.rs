@@ -23,6 +23,7 @@ mod results;
 mod rust_clients;
 mod scale;
 mod script;
+mod shop;
 mod sources;
 mod sql_queries;
 mod sql_server;
@@ -70,8 +71,10 @@ pub fn run(arguments: &[String]) -> Result<()> {
         "large" => scale::large(rest),
         "mirror" => connectors::mirror(rest),
         "mongodb" => connectors::mongodb(rest),
+        "orders" => shop::orders(rest),
         "report" => report::run(rest),
         "rust-clients" => rust_clients::run(rest),
+        "sales" => shop::sales(rest),
         "soak" => scale::soak(rest),
         "sql-queries" => sql_queries::run(&sql_queries::Options::parse(rest)?),
         "trickle" => trickle::run(rest),

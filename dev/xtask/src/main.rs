@@ -72,6 +72,10 @@ cargo xtask COMMAND
   bench mongodb          the connectors for MongoDB beside the original jars
   bench adhoc            lookups beside PostgreSQL, scans and TPC-H beside DuckDB, and large queries
           --records N  --seconds N  --tpch-scale N  --only scans|tpch|large
+  bench orders           sinks, views and lakes of nested orders, beside Flink and ClickHouse
+          --records N  --runs N  --only TEXT,TEXT  --peers yes|no
+  bench sales            reads and writes of a table, and a copy of a database, beside PostgreSQL
+          --records N  --runs N  --only TEXT,TEXT  --peers yes|no  --seconds N
   bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
   bench many-views       the cost of 50 to 1,000 views of one database, asleep and busy
   bench large-views      the backfill, reads and recovery of a large join, beside PostgreSQL

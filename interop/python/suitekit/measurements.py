@@ -16,6 +16,11 @@ def report(
     )
 
 
+def report_peer(peer: str, name: str, unit: str, value: float) -> None:
+    """Reports the value of one of several peers. The row is compared with the best of them."""
+    print(json.dumps({"name": name, "unit": unit, "peer": peer, "value": value}), flush=True)
+
+
 def seconds_in(stat: str) -> float:
     return sum(int(field) for field in stat.rsplit(")", 1)[1].split()[11:13]) / os.sysconf(
         "SC_CLK_TCK"

@@ -166,8 +166,12 @@ pub(super) fn table(parts: &[Results]) -> String {
 fn line(measured: &Measured) -> String {
     let [ours, peer, limit] =
         [Side::Mainstem, Side::Peer, Side::Limit].map(|side| measured.median(side));
-    let cells = [ours, peer, measured.advantage(), limit]
+    let [ours, mut peer, advantage, limit] = [ours, peer, measured.advantage(), limit]
         .map(|value| value.map(number).unwrap_or_default());
+    if let Some(name) = measured.best_peer() {
+        peer = format!("{name}: {peer}");
+    }
+
     let jit = measured
         .jit_share()
         .filter(|share| *share > jit::WARM_SHARE);
@@ -175,10 +179,8 @@ fn line(measured: &Measured) -> String {
         .map(|share| format!("{:.0} %", 100.0 * share))
         .unwrap_or_default();
     format!(
-        "| {} | {} | {} | {jit} |\n",
-        measured.row.name,
-        measured.row.unit,
-        cells.join(" | ")
+        "| {} | {} | {ours} | {peer} | {advantage} | {limit} | {jit} |\n",
+        measured.row.name, measured.row.unit,
     )
 }
 

@@ -7,6 +7,7 @@ use crate::workspace;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use std::{
+    collections::BTreeMap,
     env, fs,
     path::{Path, PathBuf},
     slice,
@@ -59,12 +60,29 @@ const SIDES: [&str; 3] = ["mainstem", "peer", "limit"];
 pub(super) struct Measured {
     pub(super) row: Row,
     values: [Vec<f64>; 3],
+    /// The values of each peer by its name, in a part that has several. The best of them is the
+    /// row's [`Side::Peer`].
+    peers: BTreeMap<String, Vec<f64>>,
     jit_shares: Vec<f64>,
 }
 
 impl Measured {
     pub(super) fn median(&self, side: Side) -> Option<f64> {
-        median(&self.values[side as usize])
+        match (side, self.best_peer()) {
+            (Side::Peer, Some(name)) => median(&self.peers[name]),
+            _ => median(&self.values[side as usize]),
+        }
+    }
+
+    /// Returns the name of the peer with the best median, in a part that has several.
+    pub(super) fn best_peer(&self) -> Option<&str> {
+        let sign = if self.row.is_rate { -1.0 } else { 1.0 };
+        let (name, _) = self
+            .peers
+            .iter()
+            .filter_map(|(name, values)| Some((name, sign * median(values)?)))
+            .min_by(|one, other| one.1.total_cmp(&other.1))?;
+        Some(name)
     }
 
     /// The share of the peer's processor time that went to the compilers of its JVM.
@@ -133,6 +151,13 @@ impl Results {
         self.entry(row).values[side as usize].push(value);
     }
 
+    /// Like [`add`](Self::add), for one of several peers.
+    pub(super) fn add_of_peer(&mut self, row: &Row, peer: &str, value: f64) {
+        println!("    {peer:<8} {}: {value:.3} {}", row.name, row.unit);
+        let peers = &mut self.entry(row).peers;
+        peers.entry(peer.to_owned()).or_default().push(value);
+    }
+
     /// Adds the [`Measured::jit_share`] of one round.
     pub(super) fn add_jit_share(&mut self, row: &Row, share: f64) {
         self.entry(row).jit_shares.push(share);
@@ -147,6 +172,7 @@ impl Results {
                 self.rows.push(Measured {
                     row: row.clone(),
                     values: Default::default(),
+                    peers: BTreeMap::new(),
                     jit_shares: Vec::new(),
                 });
                 self.rows.len() - 1
@@ -189,6 +215,7 @@ impl Results {
         let row = |Measured {
                        row,
                        values,
+                       peers,
                        jit_shares,
                    }: &Measured| {
             let better = if row.is_rate { "more" } else { "less" };
@@ -196,6 +223,9 @@ impl Results {
                 json!({ "name": row.name, "unit": row.unit, "better": better, "jit": jit_shares });
             for (side, values) in SIDES.iter().zip(values) {
                 object[side] = json!(values);
+            }
+            if !peers.is_empty() {
+                object["peers"] = json!(peers);
             }
             object
         };
@@ -231,6 +261,10 @@ impl Results {
                 row,
                 jit_shares: numbers("jit"),
                 values: SIDES.map(numbers),
+                peers: match object.get("peers") {
+                    Some(peers) => serde_json::from_value(peers.clone())?,
+                    None => BTreeMap::new(),
+                },
             })
         };
 
@@ -290,6 +324,24 @@ mod tests {
         results.add_jit_share(&rate, 0.25);
         let advantages: Vec<_> = results.rows.iter().map(Measured::advantage).collect();
         assert_eq!(advantages, [Some(3.0), Some(1.0 / 3.0), None]);
+        assert_eq!(Results::from_json(&results.to_json()).unwrap(), results);
+    }
+
+    #[test]
+    fn a_row_is_compared_with_its_best_peer() {
+        let mut results = Results::default();
+        for row in [Row::rate("filter", "1/s"), Row::cost("filter", "µs")] {
+            results.add(&row, Side::Mainstem, 4.0);
+            results.add_of_peer(&row, "low", 2.0);
+            results.add_of_peer(&row, "high", 16.0);
+        }
+
+        let rows = results.rows.iter();
+        let found = Vec::from_iter(rows.map(|row| (row.best_peer(), row.advantage())));
+        assert_eq!(
+            found,
+            [(Some("high"), Some(0.25)), (Some("low"), Some(0.5))]
+        );
         assert_eq!(Results::from_json(&results.to_json()).unwrap(), results);
     }
 

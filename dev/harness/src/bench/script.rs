@@ -40,11 +40,12 @@ fn add(value: &Value, results: &mut Results) -> Result<()> {
         "limit" => Side::Limit,
         _ => Side::Mainstem,
     };
-    results.add(
-        &row,
-        side,
-        value["value"].as_f64().context("there is no value")?,
-    );
+
+    let number = value["value"].as_f64().context("there is no value")?;
+    match value["peer"].as_str() {
+        Some(peer) => results.add_of_peer(&row, peer, number),
+        None => results.add(&row, side, number),
+    }
     if let (Side::Peer, Some(share)) = (side, value["jit"].as_f64()) {
         results.add_jit_share(&row, share);
     }

@@ -13,7 +13,7 @@ use crate::interop::{
 };
 use anyhow::Result;
 
-const POSTGRES: &str = "PostgreSQL 15";
+pub(super) const POSTGRES: &str = "PostgreSQL 15";
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let tools = provision::provision(&[Need::PostgresClients, Need::SqlPeers])?;

@@ -24,12 +24,16 @@ const LIBRARIES: [&str; 8] = [
 pub(crate) const ICEBERG: &str = "1.12.0";
 
 /// A folder for `PYTHONPATH` that has pyiceberg and DuckDB.
-pub(super) fn libraries(tools: &Tools) -> PathBuf {
+pub(crate) fn libraries(tools: &Tools) -> PathBuf {
     tools.root.join("iceberg-libraries")
 }
 
+pub(super) fn install_readers(tools: &Tools) -> Result<()> {
+    provision::python_packages(&libraries(tools), &LIBRARIES)
+}
+
 pub(super) fn install(tools: &Tools) -> Result<()> {
-    provision::python_packages(&libraries(tools), &LIBRARIES)?;
+    install_readers(tools)?;
     let pom = provision::pom_of(&[
         ("org.apache.iceberg", "iceberg-kafka-connect", ICEBERG),
         (

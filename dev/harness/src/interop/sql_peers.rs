@@ -7,6 +7,8 @@ use std::path::PathBuf;
 pub(crate) const FLINK: &str = "2.2.1";
 pub(super) const FLINK_CONNECTOR: &str = "5.0.0-2.2";
 pub(crate) const DUCKDB: &str = "2.0.1";
+/// The second package has ClickHouse itself.
+const CHDB: [&str; 2] = ["chdb==4.6.0", "chdb-core==26.12.0"];
 
 /// The class path of Flink with its planner for SQL.
 pub(crate) fn flink_classes(tools: &Tools) -> String {
@@ -16,6 +18,11 @@ pub(crate) fn flink_classes(tools: &Tools) -> String {
 /// A folder for `PYTHONPATH` that has DuckDB.
 pub(crate) fn duckdb(tools: &Tools) -> PathBuf {
     tools.root.join("duckdb")
+}
+
+/// A folder for `PYTHONPATH` that has `chdb`.
+pub(crate) fn clickhouse(tools: &Tools) -> PathBuf {
+    tools.root.join("clickhouse")
 }
 
 pub(super) fn install(tools: &Tools) -> Result<()> {
@@ -40,6 +47,10 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
     let pom = provision::pom_of(&artifacts);
     provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))?;
     install_duckdb(tools)
+}
+
+pub(super) fn install_clickhouse(tools: &Tools) -> Result<()> {
+    provision::python_packages(&clickhouse(tools), &CHDB)
 }
 
 pub(super) fn install_duckdb(tools: &Tools) -> Result<()> {

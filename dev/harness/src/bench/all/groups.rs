@@ -15,6 +15,22 @@ pub(super) struct Group {
 
 pub(super) const GROUPS: &[Group] = &[
     Group {
+        name: "orders",
+        title: "Nested orders",
+        command: "orders",
+        size: "--records 300000",
+        smoke_size: "--records 2000",
+        seconds: 480,
+    },
+    Group {
+        name: "sales",
+        title: "A table of sales",
+        command: "sales",
+        size: "--records 300000",
+        smoke_size: "--records 2000 --seconds 1",
+        seconds: 240,
+    },
+    Group {
         name: "events",
         title: "Sinks from topic to topic",
         command: "sql-queries --dialect postgres",

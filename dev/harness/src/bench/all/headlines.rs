@@ -7,7 +7,7 @@ use crate::bench::{
 use std::collections::BTreeMap;
 
 /// The end of each row's name. Of several such rows, the first counts.
-const ROWS: [&str; 11] = [
+const ROWS: [&str; 18] = [
     "unflushed produce, batches of 1 MB",
     "consume, batches of 1 MB",
     "flushed single records, 1 partition",
@@ -17,6 +17,13 @@ const ROWS: [&str; 11] = [
     "under changes, with the broker",
     "tumbling count, with the broker",
     "stream-table join, with the broker",
+    "filter, JSON",
+    "projection, JSON",
+    "view of sums by customer",
+    "into Iceberg",
+    "read by key of a view",
+    "INSERT of 8 clients",
+    "updates from database to database",
     "CPU of TPC-H's 22 queries at scale 0.1",
     "100 orders/s in batches of 10, CPU",
 ];
@@ -56,9 +63,10 @@ fn setups(parts: &[Results], shown: &[&Results]) -> String {
 
 fn line(part: &Results, measured: &Measured) -> Option<String> {
     let ours = number(measured.median(Side::Mainstem)?);
-    let (theirs, whose) = [(Side::Peer, &part.peer), (Side::Limit, &part.limit)]
+    let peer = measured.best_peer().unwrap_or(&part.peer);
+    let (theirs, whose) = [(Side::Peer, peer), (Side::Limit, part.limit.as_str())]
         .into_iter()
-        .find_map(|(side, name)| Some((number(measured.median(side)?), name.as_str())))
+        .find_map(|(side, name)| Some((number(measured.median(side)?), name)))
         .unwrap_or_default();
 
     let row = &measured.row;

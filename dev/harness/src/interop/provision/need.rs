@@ -52,6 +52,8 @@ pub(crate) enum Need {
     SparkStreaming,
     /// Readers of Iceberg tables, Apache's sink, and PostgreSQL.
     Iceberg,
+    /// The readers for Python alone: pyiceberg, DuckDB and psycopg.
+    LakeReaders,
     /// Emulators of AWS and of Azure's storage.
     CloudEmulators,
     /// Clients of ksqlDB.
@@ -60,6 +62,8 @@ pub(crate) enum Need {
     SqlPeers,
     /// DuckDB alone.
     DuckDb,
+    /// ClickHouse as a library for Python.
+    ClickHouse,
     /// PostgreSQL, and its drivers for Python, Java, Node.js and Go.
     PostgresClients,
     Openssl,
@@ -249,6 +253,7 @@ impl Need {
             Self::FileJudges => interop::files::fetch_judges(tools),
             Self::LoginServers => interop::security::logins::install(tools),
             Self::Iceberg => interop::iceberg::install(tools),
+            Self::LakeReaders => interop::iceberg::install_readers(tools),
             Self::SparkStreaming => interop::moving::install_spark(tools),
             Self::Hadoop => interop::files::fetch_hadoop(tools),
             Self::CloudEmulators => interop::files::fetch_emulators(tools),
@@ -258,6 +263,7 @@ impl Need {
             Self::SqlClients => clients::sql_clients(tools),
             Self::PostgresClients => interop::postgres_clients::install(tools),
             Self::DuckDb => interop::sql_peers::install_duckdb(tools),
+            Self::ClickHouse => interop::sql_peers::install_clickhouse(tools),
             Self::SqlPeers => interop::sql_peers::install(tools),
             Self::Browser => clients::browser_tools(tools),
             Self::Mysql => conda(tools, "mysql", &[MYSQL]),
