@@ -147,6 +147,19 @@ def test_a_replaced_view_is_delivered(dev: Dev, postgres: Server, name: str) -> 
     await_rows(postgres, f"SELECT n, square FROM {name}", [(2, 4)])
 
 
+def test_flush_waits_for_a_sink_with_the_name_of_its_table(
+    dev: Dev, postgres: Server, name: str
+) -> None:
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY)",
+        f"CREATE SINK {name} FROM {name} INTO JDBC (url = '{postgres.url}')",
+        f"INSERT INTO {name} VALUES (1)",
+        f"FLUSH {name}",
+    )
+    assert postgres.query(f"TABLE {name}") == [(1,)]
+
+
 def test_a_secret_stays_a_reference(
     start_dev: Callable[..., Dev], postgres: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -158,9 +158,15 @@ impl ViewSession<'_> {
     fn flush(&self, name: Option<&Name>) -> Result<()> {
         let scope = self.client.scope(self.edits)?;
         let sink = name.map(|it| sink_flush::sink_of_relations(&scope, it));
-        let Some(sink) = sink.transpose()?.flatten() else {
+        let sink = sink.transpose()?.flatten();
+
+        // A sink often has the name of the relation that it delivers, and the name then means both.
+        if sink.is_none() || name.is_some_and(|it| scope.visible(it).is_ok()) {
             self.flush_views(name)?;
-            return name.map_or(Ok(()), |it| self.check_published(it));
+            name.map_or(Ok(()), |it| self.check_published(it))?;
+        }
+        let Some(sink) = sink else {
+            return Ok(());
         };
 
         if let Some(input) = scope.objects().awaited_by_connector(&sink) {

@@ -43,7 +43,7 @@ pub(super) fn warn_of_upstream(scope: &Scope<'_>, input: &Relation) -> Result<()
     Ok(())
 }
 
-/// Finds a sink without a query that the caller may see. A relation of that name comes first.
+/// Finds a sink without a query that the caller may see.
 pub(super) fn sink_of_relations(
     scope: &Scope<'_>,
     name: &Name,
@@ -52,7 +52,7 @@ pub(super) fn sink_of_relations(
     let Some(sink) = scope.objects().find_sink(name, &path) else {
         return Ok(None);
     };
-    if sink.own_view().is_some() || scope.visible(name).is_ok() {
+    if sink.own_view().is_some() {
         return Ok(None);
     }
     Ok(may_see(scope, sink)?.then(|| ManagedConnector::clone(sink)))
