@@ -231,6 +231,27 @@ def test_a_sink_that_returns_or_is_renamed_repeats_no_event(orders, query):
     assert [it["id"] for it in orders.output()] == [1, 2, 3, 4]
 
 
+def test_a_sink_with_another_name_and_query_repeats_no_event_unasked(orders):
+    create = "CREATE SINK {0}_new FROM (SELECT id FROM {0}) INTO KAFKA (topic = '{0}_out')"
+    orders.sink("SELECT id FROM {0} WHERE id > 0")
+    orders.send(1, 0, 0)
+    orders.output()
+    orders.query("DROP SINK {0}_out")
+
+    advice = "SET mainstem.sql.views.history = 'discard'"
+    with pytest.raises(psycopg.Error, match=advice):
+        orders.query(create)
+
+    # The events of another source repeat nothing.
+    others = Orders(orders.dev, f"{orders.name}_others")
+    orders.query(f"CREATE SINK {{0}}_more FROM {others.name} INTO KAFKA (topic = '{{0}}_out')")
+
+    with orders.dev.connect() as connection:
+        connection.execute(advice)
+        connection.execute(create.format(orders.name))
+    assert [it["id"] for it in orders.output("new")] == [1, 1]
+
+
 def test_a_file_renames_its_sinks(orders, tmp_path):
     def apply(sink, *flags):
         path = tmp_path / f"{orders.name}.sql"

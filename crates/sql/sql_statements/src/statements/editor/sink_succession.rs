@@ -1,16 +1,23 @@
 //! Lets a new sink take the place of one that is dropped, or that has only outlasted its input.
 use super::Editor;
+use crate::adhoc::execution::planning::CompiledView;
+use incremental::ViewPlan;
 use postgres_wire::codes;
 use query::{
     Error, Result,
     definition::{CreateSink, Existing, Kind, Name},
 };
-use sql_catalog::catalog::{
-    connectors::ManagedConnector,
-    dropped_sinks::{DroppedSink, choose_predecessor},
-    objects::Objects,
-    relation::Relation,
-    waiting_sinks::WAIT_MS,
+use sql_catalog::{
+    catalog::{
+        connectors::ManagedConnector,
+        definition::ViewSource,
+        dropped_sinks::{DroppedSink, choose_predecessor},
+        objects::Objects,
+        relation::Relation,
+        waiting_sinks::WAIT_MS,
+    },
+    engine::stored_settings::HISTORY,
+    views::new_view::HistorySettings,
 };
 use std::sync::Arc;
 
@@ -115,34 +122,79 @@ impl Editor<'_> {
     }
 
     /// Returns the dropped sink at whose position a new one goes on. That has its target, and its name
-    /// or its query.
+    /// or its query. Fails if the new one has neither, and could repeat the events of such a sink.
     pub(super) fn predecessor(
         &self,
         view: &Relation,
         has_same_target: impl Fn(&DroppedSink) -> bool,
     ) -> Result<Option<DroppedSink>> {
-        let client = self.scope.client;
         let mut candidates = self.sinks_that_can_return();
         candidates.retain(has_same_target);
-        let Some(dropped) = choose_predecessor(candidates, view) else {
-            return Ok(None);
-        };
-        let Some(earlier) = dropped.view.definition() else {
-            return Ok(None);
-        };
-
-        // Offsets alone would not tell another kind of query which events are written.
-        let mut objects = self.objects.clone();
-        objects.put(view.clone());
-        let (compiled, _) = self.scope.with(&objects)?.compile(view)?;
-        if !compiled.plan.emits() || compiled.plan.closes_windows() != earlier.plan.closes_windows()
-        {
+        if candidates.is_empty() {
             return Ok(None);
         }
 
+        let mut objects = self.objects.clone();
+        objects.put(view.clone());
+        let (compiled, options) = self.scope.with(&objects)?.compile(view)?;
+        if let Some(dropped) = choose_predecessor(candidates.clone(), view) {
+            let can_go_on = self.can_go_on_after(&dropped, &compiled.plan)?;
+            return Ok(can_go_on.then_some(dropped));
+        }
+
+        let settings = HistorySettings::of(self.scope.engine(), &self.scope.client.session);
+        if !options.accepts_loss && !settings.discards_after_drop {
+            for dropped in &candidates {
+                self.check_no_repetition(dropped, &compiled)?;
+            }
+        }
+        Ok(None)
+    }
+
+    fn can_go_on_after(&self, dropped: &DroppedSink, plan: &ViewPlan) -> Result<bool> {
+        let Some(earlier) = dropped.view.definition() else {
+            return Ok(false);
+        };
+        // Offsets alone would not tell another kind of query which events are written.
+        if !plan.emits() || plan.closes_windows() != earlier.plan.closes_windows() {
+            return Ok(false);
+        }
+
+        let client = self.scope.client;
         let can_return = Box::pin(client.relations.views.can_return(earlier));
-        let can_return = client.control.wait(can_return)??;
-        Ok(can_return.then_some(dropped))
+        client.control.wait(can_return)?
+    }
+
+    /// With another name and another query, a sink of the same events may be an edit of the dropped
+    /// one, or a further sink. The first must go on, and the second must begin anew.
+    fn check_no_repetition(&self, dropped: &DroppedSink, new: &CompiledView) -> Result<()> {
+        let Some(earlier) = dropped.view.definition() else {
+            return Ok(());
+        };
+        let has_delivered =
+            |topic: &&str| event_topics(&earlier.sources, &earlier.plan).any(|it| it == *topic);
+        let Some(topic) = event_topics(&new.sources, &new.plan).find(has_delivered) else {
+            return Ok(());
+        };
+        if !self.can_go_on_after(dropped, &new.plan)? {
+            return Ok(());
+        }
+
+        let name = dropped.view.full_name();
+        let message = format!(
+            "the sink {name} has written events of the topic {topic} to this target, and one with \
+             another name and another query could repeat them"
+        );
+        let way_to_repeat = if self.scope.client.access.applies_file {
+            "add accept_loss = true to its options".to_owned()
+        } else {
+            format!("first run SET {HISTORY} = 'discard'")
+        };
+        let hint = format!(
+            "To go on after them, keep its name or its query, and change the other one afterwards. \
+             To read the topic from its start, {way_to_repeat}."
+        );
+        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message).with_hint(hint))
     }
 
     /// Refuses to go on unasked if somebody may have emptied the target since the drop. Only a topic
@@ -226,4 +278,15 @@ impl Editor<'_> {
         let latest = own.max_by_key(|it| it.time_ms)?;
         Some(Relation::clone(&latest.view))
     }
+}
+
+/// Returns the topics whose records cause the events of a sink.
+fn event_topics<'a>(
+    sources: &'a [ViewSource],
+    plan: &'a ViewPlan,
+) -> impl Iterator<Item = &'a str> {
+    let numbered = sources.iter().enumerate();
+    numbered
+        .filter(|(index, _)| plan.is_driven_by(*index))
+        .map(|(_, source)| source.topic())
 }
