@@ -60,7 +60,8 @@ impl Connection {
         let mut statements = Vec::new();
         let mut present = old.clone();
         if old.name != new.name {
-            let (table, name) = (quoting.table(old), quoting.identifier(&new.name));
+            let table = quoting.table(old);
+            let name = quoting.identifier(&new.name);
             statements.push(plain(format!("ALTER TABLE {table} RENAME TO {name}")));
             present.name.clone_from(&new.name);
         }
