@@ -255,29 +255,6 @@ def test_a_decimal_that_sqlite_would_round_stops_the_sink(dev, name):
     assert [float(row["n"]) for row in target.read(name)] == [19.9]
 
 
-def test_a_key_that_would_merge_different_texts_is_refused(dev, target, name):
-    if not isinstance(target, MariaDb):
-        pytest.skip("the collations are those of MariaDB")
-
-    target.query(f"CREATE TABLE {name} (code varchar(9) PRIMARY KEY)")
-    execute(
-        dev,
-        f"CREATE TABLE {name} (code text PRIMARY KEY)",
-        f"INSERT INTO {name} VALUES ('a'), ('A'), ('a ')",
-    )
-    into = target.into_with("primary_key = 'code'")
-    create = f"CREATE SINK {name} FROM {name} INTO {into}"
-    alter = f"ALTER TABLE {name} MODIFY code {{}} CHARACTER SET utf8mb4 COLLATE utf8mb4_{{}}"
-    for column in [("varchar(9)", "general_ci"), ("varchar(9)", "bin"), ("char(9)", "nopad_bin")]:
-        target.query(alter.format(*column))
-        with pytest.raises(psycopg.Error, match="would merge rows whose code"):
-            dev.query(create)
-
-    target.query(alter.format("varchar(9)", "nopad_bin"))
-    execute(dev, create, f"CHECK SINK {name}")
-    assert len(target.read(name)) == 3
-
-
 def test_the_table_of_a_copy_takes_no_other_sink(dev, target, name):
     execute(
         dev,

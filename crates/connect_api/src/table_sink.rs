@@ -205,6 +205,17 @@ pub enum CopyMode {
     Merge,
 }
 
+/// A column of a key in which the target takes different texts for equal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InexactKey {
+    /// Its name in the layout.
+    pub column: String,
+    /// The name of the collation or the type that does so, such as `citext`.
+    pub collation: String,
+    /// A type of the target that would keep all texts apart.
+    pub exact_type: String,
+}
+
 /// Keeps tables in another system. An error stops only its table, which is tried again later.
 pub trait TableTarget: Send {
     /// Gives a table these columns if that needs no copy, and returns the bookmark of its last
@@ -254,6 +265,12 @@ pub trait TableTarget: Send {
     fn can_do_without(&self, column: &str) -> bool {
         let _ = column;
         true
+    }
+
+    /// Returns those of the table that it has opened last. The worker stops that table, unless its
+    /// original compares these columns in the same way.
+    fn inexact_keys(&self) -> Vec<InexactKey> {
+        Vec::new()
     }
 
     /// Returns what people should know about a table although it goes on.

@@ -37,6 +37,7 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
         "test_foreign_tables.py",
         "test_prepared_targets.py",
         "test_shared_tables.py",
+        "test_key_equality.py",
         "test_dumped_schemas.py",
         "test_transactions.py",
         "test_cluster.py",

@@ -365,6 +365,10 @@ impl Delivery {
         let opened = target.open(&input.layout);
         let stored = Context::within(session.stall, "opening the table", opened).await?;
 
+        for key in target.inexact_keys() {
+            input.check_key(&key)?;
+        }
+
         let mut missing = input.missing_columns.iter();
         if let Some(name) = missing.find(|it| !target.can_do_without(it)) {
             return Err(Error::new(format!(

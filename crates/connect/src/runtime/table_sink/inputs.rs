@@ -14,7 +14,8 @@ use client::{Admin, Cluster, admin::DescribeClusterOptions};
 use connect_api::{
     managed,
     table_sink::{
-        MANIFEST, TableLayout, TargetColumn, TargetRow, name_in_schemas, owner, primary_key,
+        InexactKey, MANIFEST, TableLayout, TargetColumn, TargetRow, name_in_schemas, owner,
+        primary_key,
     },
 };
 use std::{
@@ -22,7 +23,7 @@ use std::{
     sync::Arc,
 };
 use table::{
-    Directory, Loss, OriginalName, RowCodec, TableState, TopicIdentity,
+    Collation, Directory, Loss, OriginalName, RowCodec, TableState, TopicIdentity,
     feed::{ChosenKey, RowFormat},
     manifest::{Manifest, ManifestReader, Origin, Relation, is_result_log_of},
 };
@@ -61,6 +62,8 @@ pub(super) struct Input {
     pub chosen_key: Option<ChosenKey>,
     /// As in [`TableState::missing_columns`].
     pub missing_columns: Vec<String>,
+    /// How the source's database compares columns, by their ids.
+    collations: BTreeMap<u32, Collation>,
     version: u32,
 }
 
@@ -76,6 +79,25 @@ impl Input {
                 progress.rounding.get_or_insert(warning);
             });
         }
+    }
+
+    /// Fails if the target could take two of its rows for one.
+    pub(super) fn check_key(&self, key: &InexactKey) -> Result<()> {
+        let column = self.layout.key_columns().find(|it| it.name == key.column);
+        let original = match column.and_then(|it| self.collations.get(&it.id)) {
+            Some(Collation::OtherEquality(name) | Collation::OtherOrder(name)) => name.as_str(),
+            Some(Collation::MysqlEnum(_)) => "enum",
+            Some(Collation::Enum(_)) | None => "",
+        };
+        if original == key.collation {
+            return Ok(());
+        }
+
+        Err(Error::new(format!(
+            "the target would merge rows whose {} is equal only as {}; give that column the type \
+             {}, or drop the table so that the sink creates its own",
+            key.column, key.collation, key.exact_type
+        )))
     }
 
     pub(super) fn describes(&self, state: Option<&TableState>) -> bool {
@@ -300,7 +322,11 @@ impl Inputs {
         };
         let chosen_key = self.choose_key(&mut layout, generation)?;
         let state = self.known_state(relation);
+        let collations = state.zip(self.directory_of(relation));
         Ok(Input {
+            collations: collations
+                .map(|(state, it)| it.collations(&state.name))
+                .unwrap_or_default(),
             missing_columns: state
                 .map(|it| it.missing_columns.clone())
                 .unwrap_or_default(),

@@ -14,6 +14,8 @@ pub(crate) struct Table {
     /// The columns of a copy that the database computes, so that the sink must not write them. The
     /// drivers leave it empty.
     pub(crate) computed: Vec<String>,
+    /// The columns of a sink's key that ignore trailing spaces. The drivers leave it empty.
+    pub(crate) padded_keys: Vec<String>,
     /// Whether the rows that a failed transaction wrote stay, as with MySQL's MyISAM.
     pub(crate) cannot_roll_back: bool,
     /// MySQL's `TIMESTAMP` columns. They take an instant as well as what the session's clock shows.

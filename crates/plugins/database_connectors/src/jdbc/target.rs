@@ -13,6 +13,7 @@ mod columns;
 mod definitions;
 mod events;
 mod fit;
+mod key_equality;
 mod locks;
 mod migration;
 mod mysql_session;
@@ -40,8 +41,8 @@ use connect_api::{
     config_def::Settings,
     connector::{Finding, Step},
     table_sink::{
-        AppendError, CopyMode, CopyReason, EventBatch, JointTable, JointTarget, RowOperation,
-        Setback, TableLayout, TableTarget, TargetRow, TargetTransaction, WARNINGS,
+        AppendError, CopyMode, CopyReason, EventBatch, InexactKey, JointTable, JointTarget,
+        RowOperation, Setback, TableLayout, TableTarget, TargetRow, TargetTransaction, WARNINGS,
     },
 };
 use definitions::{Definitions, name_warning, plain};
@@ -96,6 +97,8 @@ struct Round {
     migration: Option<Migration>,
     /// The places of seconds in those columns of an adopted table that have fewer than six.
     time_places: BTreeMap<String, usize>,
+    /// As in [`key_equality::KeyEquality`].
+    key_collations: BTreeMap<String, String>,
     /// The table of the last append. A sink of events has nothing else here.
     event_table: Option<Arc<EventTable>>,
 }
@@ -179,6 +182,7 @@ impl Target {
         layout: &TableLayout,
     ) -> Result<Option<String>> {
         let bookmark = Box::pin(connection.open(layout)).await?;
+        Box::pin(connection.note_key_equality(layout)).await?;
         if bookmark.is_some() {
             connection = remember(&self.pool, connection, layout).await?;
         }
@@ -330,6 +334,24 @@ impl TableTarget for Target {
             .and_then(|it| it.round.table.as_ref());
         !self.pool.options.refuses_missing_columns
             || table.is_some_and(|it| it.column(column).is_some())
+    }
+
+    fn inexact_keys(&self) -> Vec<InexactKey> {
+        let options = &self.pool.options;
+        let Some(connection) = self
+            .connection
+            .as_ref()
+            .filter(|_| options.refuses_inexact_keys())
+        else {
+            return Vec::new();
+        };
+
+        let collations = connection.round.key_collations.iter();
+        Vec::from_iter(collations.map(|(column, collation)| InexactKey {
+            column: column.clone(),
+            collation: collation.clone(),
+            exact_type: connection.sql.exact_key_type(),
+        }))
     }
 
     fn warnings(&self, table: &str) -> Vec<String> {
@@ -486,6 +508,19 @@ impl Connection {
         Ok(self.round.state.bookmark.clone())
     }
 
+    async fn note_key_equality(&mut self, layout: &TableLayout) -> Result<()> {
+        // A migration that waits for its rows is about to replace the present types.
+        let Some(mut table) = self.round.table.take_if(|_| self.round.migration.is_none()) else {
+            return Ok(());
+        };
+
+        let equality = self.key_equality(layout, &table).await?;
+        table.padded_keys = equality.padded;
+        self.round.table = Some(table);
+        self.round.key_collations = equality.collations;
+        Ok(())
+    }
+
     /// Alters the table, unless that must wait for a copy. If it needs one, it has no bookmark.
     async fn open_own(
         &mut self,
@@ -570,7 +605,12 @@ impl Connection {
         let destination = self.destination(layout);
         let computed = self.round.computed_columns().to_vec();
         let described = self.database.describe(&destination).await?;
-        self.round.table = described.map(|it| Table { computed, ..it });
+        let padded_keys = self.round.table.take().unwrap_or_default().padded_keys;
+        self.round.table = described.map(|it| Table {
+            computed,
+            padded_keys,
+            ..it
+        });
         Ok(self)
     }
 

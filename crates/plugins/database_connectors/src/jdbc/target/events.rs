@@ -169,7 +169,8 @@ impl Connection {
     async fn open_event_table(&mut self, given: &TableLayout) -> Result<EventTable> {
         self.sql.check_names(given)?;
         self.provide_state_table().await?;
-        let table = Box::pin(self.provide_shared_table(given)).await?;
+        let mut table = Box::pin(self.provide_shared_table(given)).await?;
+        table.padded_keys = self.key_equality(given, &table).await?.padded;
 
         let name = self.sql.name(&given.name);
         Ok(EventTable {

@@ -131,39 +131,16 @@ impl Connection {
         if let Some(problem) = misfit(layout, table, self.sql.quoting.dialect) {
             return Ok(say(problem));
         }
-        Ok(self.problem_in_key_collation(layout).await?.and_then(say))
-    }
 
-    /// Most collations of MySQL take different texts for one key, so their rows would replace each
-    /// other. A `CHAR` drops trailing spaces under every collation.
-    async fn problem_in_key_collation(&mut self, layout: &TableLayout) -> Result<Option<String>> {
-        let is_text = |column: &TargetColumn| {
-            column.kind().is_string() && PLACE.iter().all(|(name, _)| column.name != *name)
-        };
-        if self.sql.quoting.dialect != Dialect::Mysql || !layout.key_columns().any(is_text) {
-            return Ok(None);
-        }
-
-        let exact = self.sql.key_collation.clone();
-        let query = format!(
-            "SELECT column_name FROM information_schema.columns \
-             WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ? \
-             AND (data_type = 'char' \
-             OR (collation_name <> '{exact}' AND collation_name NOT LIKE '%nopad_bin'))"
-        );
-        let rows = self.facts(&query, layout).await?;
-        let inexact = Vec::from_iter(rows.iter().map(|row| row[0].to_string()));
-
-        let is_inexact = |name: &str| inexact.iter().any(|it| it.eq_ignore_ascii_case(name));
-        let mut key = layout.key_columns();
-        let column = key.find(|it| is_text(it) && is_inexact(&it.name));
-        Ok(column.map(|it| {
-            format!(
-                "would merge rows whose {} differs only in case, accents or trailing spaces; make \
-                 that column a VARCHAR with CHARACTER SET utf8mb4 COLLATE {exact}, or cast it to a \
-                 number or a uuid in the query",
-                it.name
-            )
+        // The sink chooses the topic of an event, which is the same for all its rows.
+        let mut collations = self.key_equality(layout, table).await?.collations;
+        collations.retain(|column, _| PLACE.iter().all(|(name, _)| column != name));
+        Ok(collations.pop_first().and_then(|(column, collation)| {
+            say(format!(
+                "would merge rows whose {column} is equal only as {collation}; give that column \
+                 the type {}, or cast it to a number or a uuid in the query",
+                self.sql.exact_key_type()
+            ))
         }))
     }
 

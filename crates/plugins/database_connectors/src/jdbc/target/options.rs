@@ -97,6 +97,12 @@ impl Options {
         }
     }
 
+    /// Whether a table stops if its key could merge rows. A sink of an earlier release goes on until
+    /// the upgrade is confirmed.
+    pub(super) fn refuses_inexact_keys(&self) -> bool {
+        self.triggers != Triggers::Undecided || self.is_upgrade_confirmed.load(Relaxed)
+    }
+
     pub(super) fn note_right_to_skip(&self, has_right: bool) {
         self.may_skip_triggers.store(has_right, Relaxed);
     }

@@ -77,6 +77,10 @@ impl Receiver<'_> {
                         .map_err(|error| columns::in_row(error, layout, &values))?;
                 }
 
+                if self.table.padded_keys.contains(&column.name) {
+                    sql.check_padded_key(column, &row[*at])?;
+                }
+
                 let value = columns::cell(dialect, column, &row[*at]);
                 values.push(value.map_err(|error| columns::in_row(error, layout, &values))?);
             }

@@ -57,10 +57,10 @@ impl Fingerprint {
         let definition = match sql.quoting.dialect {
             Dialect::Postgres => Write::new(
                 format!(
-                    "SELECT concat_ws(' ', attrelid, attname, atttypid, atttypmod, attidentity) \
-                     FROM pg_catalog.pg_attribute WHERE attrelid = $1::regclass AND attnum > 0 \
-                     UNION ALL SELECT concat_ws(' ', indkey, indisvalid) FROM pg_catalog.pg_index \
-                     WHERE indrelid = $1::regclass AND indisunique \
+                    "SELECT concat_ws(' ', attrelid, attname, atttypid, atttypmod, attidentity, \
+                     attcollation) FROM pg_catalog.pg_attribute WHERE attrelid = $1::regclass AND attnum > 0 \
+                     UNION ALL SELECT concat_ws(' ', indkey, indcollation, indisvalid) \
+                     FROM pg_catalog.pg_index WHERE indrelid = $1::regclass AND indisunique \
                      UNION ALL SELECT conname::text FROM pg_catalog.pg_constraint \
                      WHERE conrelid = $1::regclass AND conname = '{MARK}' UNION ALL {} ORDER BY 1",
                     Quirks::query(sql)
@@ -167,6 +167,7 @@ impl Connection {
         if is_adopted && !is_shared {
             table.computed = self.computed_columns(layout).await?;
         }
+        table.padded_keys = self.key_equality(layout, &table).await?.padded;
         let time_places = if is_shared {
             self.shared_places(layout, &table).await?
         } else if is_adopted {
