@@ -159,15 +159,21 @@ class OpenSearch(Reader):
     def rows(self, table: str) -> list[Record]:
         types = self.types(table)
         # `_source` only repeats what was sent, so dates come from the index itself.
-        dates = [{"field": it, "format": "epoch_millis"} for it in types if types[it] == "date"]
+        dates = [it for it in types if types[it] == "date"]
+        wanted = [{"field": it, "format": "epoch_millis"} for it in dates]
+        wanted.append({"field": "*.nanos", "format": "strict_date_optional_time_nanos"})
         fetch(f"{self.url}/{table}/_refresh", method="POST")
-        found = fetch(f"{self.url}/{table}/_search", {"size": 1000, "docvalue_fields": dates})
+        found = fetch(f"{self.url}/{table}/_search", {"size": 1000, "docvalue_fields": wanted})
 
         rows = []
         for hit in json.loads(found, parse_float=Decimal)["hits"]["hits"]:
             row = hit["_source"]
-            for name, [millis] in hit.get("fields", {}).items():
-                row[name] = instant(int(millis))
+            fields = hit.get("fields", {})
+            for name in dates:
+                if exact := fields.get(f"{name}.nanos"):
+                    row[name] = exact[0]
+                elif millis := fields.get(name):
+                    row[name] = instant(int(millis[0]))
             rows.append(row)
         return rows
 

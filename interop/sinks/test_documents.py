@@ -5,7 +5,9 @@ import os
 from datetime import UTC, datetime
 from pathlib import Path
 
+import psycopg
 import pymongo
+import pytest
 from bson import Decimal128
 from sinks import Record, await_status, check_totals, execute
 
@@ -19,13 +21,34 @@ from suitekit.web import fetch
 def deliver_types(dev: Dev, name: str, into: str) -> None:
     execute(
         dev,
-        f"CREATE TABLE {name}_types (id int PRIMARY KEY, price numeric(6, 2), made timestamptz)",
+        f"CREATE TABLE {name}_types (id int PRIMARY KEY, price numeric(6, 2), made timestamptz(3))",
         f"INSERT INTO {name}_types VALUES (1, 0.1, '2024-01-01'), (2, 0, NULL)",
         f"DELETE FROM {name}_types WHERE id = 2",
         f"DROP SINK {name}",
         f"CREATE SINK {name} FROM {name}_types INTO {into}",
     )
     await_status(dev, name, "following")
+
+
+def check_microseconds(dev: Dev, into: str, client: pymongo.MongoClient) -> None:
+    execute(
+        dev,
+        "CREATE SCHEMA timed",
+        "CREATE TABLE timed.visits (id int PRIMARY KEY, at timestamptz)",
+        "INSERT INTO timed.visits VALUES (1, '2024-01-01 00:00:00.001999Z')",
+    )
+    with pytest.raises(psycopg.Error, match=r"Select at::timestamptz\(3\)"):
+        dev.query(f"CREATE SINK timed FROM timed.visits INTO {into}")
+
+    dev.query(f"CREATE SINK timed FROM SCHEMA timed INTO {into}")
+    await_status(dev, "timed", "keeps only milliseconds, but at has")
+    assert not list(client.shop.visits.find())
+
+    rounded = "SELECT id, at::timestamptz(3) FROM timed.visits"
+    execute(dev, "DROP SINK timed", f"CREATE SINK timed FROM ({rounded}) INTO {into}")
+    expected = datetime(2024, 1, 1, microsecond=2000, tzinfo=UTC)
+    until_matches(lambda: [it["at"] for it in client.shop.timed.find()], [expected])
+    dev.query("DROP SINK timed DELETE TOPIC")
 
 
 def test_mongodb(dev: Dev, name: str, tmp_path: Path) -> None:
@@ -53,6 +76,8 @@ def test_mongodb(dev: Dev, name: str, tmp_path: Path) -> None:
         dev.query(f"CREATE SINK taps FROM taps INTO {into}")
         until_matches(lambda: [it["n"] for it in client.shop.taps.find()], [1, 1])
         dev.query("DROP SINK taps")
+
+        check_microseconds(dev, into, client)
 
         client.shop.create_collection("codes", collation={"locale": "en", "strength": 2})
         execute(

@@ -131,6 +131,15 @@ def test_a_copy_that_would_lack_a_generated_column_is_refused(move):
     move.assert_equal()
 
 
+@pytest.mark.parametrize("options", ["FILES (url = '{}'", "ICEBERG (warehouse = '{}'"])
+def test_a_copy_outside_a_database_lacks_no_generated_column(move, tmp_path, options):
+    columns = "id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED"
+    move.prepare(f"CREATE TABLE doubled ({columns}); INSERT INTO doubled VALUES (1)")
+    into = f"{options.format(tmp_path)}, interval_ms = 200)"
+    move.dev.query(f"CREATE SINK {move.name} FROM SCHEMA {move.name} INTO {into}")
+    await_status(move.dev, move.name, "lack the generated column twice")
+
+
 def test_an_excepted_generated_column_stays_out(move):
     columns = "id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED"
     schema = f"CREATE TABLE doubled ({columns}); INSERT INTO doubled VALUES (1)"

@@ -24,7 +24,7 @@ from read_back import Reader
 
 from suitekit.seeds import SEED
 from suitekit.servers import Dev, Server
-from suitekit.waiting import TIMEOUT_S, until, until_matches
+from suitekit.waiting import TIMEOUT_S, until
 
 Columns = dict[str, str]
 """The type of each column, by its name."""
@@ -45,8 +45,8 @@ VALUES = {
     "bytea": ["\\x3132", "\\x00ff80", "\\x"],
     "date": ["1970-01-01", "1969-12-25", "0001-01-01", "9999-12-31"],
     "time": ["00:00:00", "00:00:02", "23:59:59.999999"],
-    "timestamp": ["2026-01-31 00:00", "1970-01-01 00:00:02.026", "1582-10-10 01:02:03.456"],
-    "timestamptz": ["2026-01-31 00:00Z", "1969-12-31 23:59:59.999Z", "2040-02-29 01:02:03.4+05:30"],
+    "timestamp(3)": ["2026-01-31 00:00", "1970-01-01 00:00:02.026", "1582-10-10 01:02:03.456"],
+    "timestamptz(3)": ["2026-01-31 00:00Z", "1969-12-31 23:59:59.999Z", "2040-02-29 01:02:03.4+05"],
     "interval": ["01:00:00", "1 year 2 mons -3 days +00:00:04.000005", "1000:00:00"],
     "uuid": ["00000000-0000-0000-0000-000000000000", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"],
     "json": ['{"a": 1}', '{"a": "one"}', "[1, {}]"],
@@ -118,6 +118,7 @@ TARGET_TYPES = {
         "text": "string",
         "bytea": "binary",
         "date": "date32[day]",
+        "time": "time64[us]",
         "timestamp": "timestamp[us]",
         "timestamptz": "timestamp[us, tz=UTC]",
         "bigint[]": "list<int64>",
@@ -188,11 +189,12 @@ EXTREMES = {
     "not_a_number": ("double precision", "NaN"),
     "endless_real": ("real", "-Infinity"),
     "endless_date": ("date", "infinity"),
-    "endless_past": ("timestamp", "-infinity"),
+    "endless_past": ("timestamp(3)", "-infinity"),
     "ancient_date": ("date", "0044-03-15 BC"),
     "distant_date": ("date", "12345-01-01"),
     "end_of_day": ("time", "24:00:00"),
     "with_micros": ("timestamptz", "2026-01-31 01:02:03.456789Z"),
+    "local_micros": ("timestamp", "2026-01-31 01:02:03.000001"),
     "long_text": ("text", "é" * 40_000),
     "long_bytes": ("bytea", "\\x" + "00ff" * 35_000),
 }
@@ -210,15 +212,11 @@ REFUSALS = {
     read_back.Iceberg: BEYOND_COLUMNS | {"wide_decimal"},
     read_back.Parquet: BEYOND_COLUMNS,
     read_back.OpenSearch: NO_NUMBERS | ENDLESS_TIMES,
-    read_back.MongoDb: LONG_DECIMALS | {"wide_decimal"},
+    read_back.MongoDb: LONG_DECIMALS | {"wide_decimal", "with_micros", "local_micros"},
     read_back.Snowflake: BEYOND_COLUMNS,
     read_back.Firestore: FAR_DATES,
     read_back.Firebase: set(),
 }
-
-# The manual says that these get times in milliseconds, with a warning.
-WITH_MILLIS = (read_back.OpenSearch, read_back.MongoDb, read_back.Firestore)
-MILLIS_WARNING = "the times in with_micros are cut to milliseconds"
 
 # It leaves room for random values after the longest list of `VALUES`.
 ROWS_PER_ROUND = 10
@@ -243,7 +241,7 @@ def random_value(kind: str, dice: random.Random) -> str:
             return "".join(dice.choices("a1 é🙂\\\"'\t,{%", k=dice.randrange(300)))
         case "bytea":
             return "\\x" + dice.randbytes(dice.randrange(50)).hex()
-        case "date" | "timestamp" | "timestamptz":
+        case "date" | "timestamp(3)" | "timestamptz(3)":
             return str(moment)
         case "time":
             return str(moment.time())
@@ -314,8 +312,9 @@ class Input(ABC):
 
     def create_sink(self, sink: str, reader: Reader, relation: str) -> None:
         into = f"{reader.into.removesuffix(')')}, table = '{sink}')"
-        self.sinks[sink] = f"SINK {sink} FROM {relation} INTO {into}"
-        self.dev.query(f"CREATE {self.sinks[sink]}")
+        definition = f"SINK {sink} FROM {relation} INTO {into}"
+        self.dev.query(f"CREATE {definition}")
+        self.sinks[sink] = definition
 
     def drop_sink(self, sink: str) -> None:
         del self.sinks[sink]
@@ -333,12 +332,8 @@ class Input(ABC):
             except psycopg.errors.QueryCanceled as error:
                 raise AssertionError(f"{sink} hangs: {self.status(sink)}") from error
             except psycopg.Error as error:
-                return [until(f"{sink} says why: {error}", lambda: self.stop_reason(sink))]
+                return [until(f"{sink} says why: {error}", lambda: self.status(sink).strip())]
         return self.rejections(sink)
-
-    def stop_reason(self, sink: str) -> str:
-        """Returns the status without the warning of cut times, which names a column too."""
-        return re.sub(f"{MILLIS_WARNING}.*?in a view", "", self.status(sink)).strip()
 
     def differences(self, reader: Reader, table: str, columns: Columns) -> list[str]:
         """Describes each value of these columns that the target has changed or lacks."""
@@ -459,9 +454,26 @@ def test_a_target_has_equal_values_and_fitting_types(delivered, targets, kind):
     assert delivered.differences(targets[kind], sink, delivered.columns) == []
 
     types = TARGET_TYPES[kind]
-    expected = {name: types.get(it, types["text"]) for name, it in delivered.columns.items()}
+    # No target declares the places of a timestamp, which are three for the sake of MongoDB.
+    kinds = {name: it.removesuffix("(3)") for name, it in delivered.columns.items()}
+    expected = {name: types.get(it, types["text"]) for name, it in kinds.items()}
     found = targets[kind].types(sink)
     assert {name: found.get(name) for name in expected} == expected
+
+
+def deliver_columns(source: Input, reader: Reader, sink: str, columns: Columns) -> str:
+    """Checks that these columns arrive, or returns why their sink is refused or stops."""
+    try:
+        source.create_sink(sink, reader, f"(SELECT id, {', '.join(columns)} FROM {source.name})")
+    except psycopg.Error as error:
+        return str(error)
+
+    try:
+        if not (reasons := " ".join(source.flush(sink))):
+            assert source.differences(reader, sink, columns) == []
+        return reasons
+    finally:
+        source.drop_sink(sink)
 
 
 def deliver_extremes(source: Input, reader: Reader) -> set[str]:
@@ -470,27 +482,12 @@ def deliver_extremes(source: Input, reader: Reader) -> set[str]:
     while True:
         columns = {name: kind for name, kind in source.columns.items() if name not in refused}
         sink = f"{sink_name(source, type(reader))}{len(refused)}"
-        source.create_sink(sink, reader, f"(SELECT id, {', '.join(columns)} FROM {source.name})")
-        try:
-            if not (reasons := " ".join(source.flush(sink))):
-                check_extremes(source, reader, sink, columns)
-                return refused
-        finally:
-            source.drop_sink(sink)
+        if not (reasons := deliver_columns(source, reader, sink, columns)):
+            return refused
 
         named = {name for name in columns if name in reasons}
         assert named, f"the sink names no column: {reasons}"
         refused |= named
-
-
-def check_extremes(source: Input, reader: Reader, sink: str, columns: Columns) -> None:
-    expected = []
-    if isinstance(reader, WITH_MILLIS):
-        until_matches(lambda: source.status(sink), MILLIS_WARNING)
-        expected = ["with_micros"]
-
-    differences = source.differences(reader, sink, columns)
-    assert [it.partition(":")[0] for it in differences] == expected, differences
 
 
 @pytest.fixture(scope="module", params=[Table, Events])

@@ -69,7 +69,8 @@ pub const PARTITION_BY: &str = "mainstem.table.partition.by";
 pub const INTERVAL: &str = "mainstem.table.interval.ms";
 /// The records for a sink without a [`TableTarget`]: `documents`, `events` or `alerts`.
 pub const RECORDS: &str = "mainstem.table.records";
-/// The values in those records: `json`, `bson`, `columnar` or `relational`.
+/// The values in those records: `json`, `columnar`, `parquet` or `relational`. Documents have `micros`
+/// or `millis`, after the unit of their timestamps, or `bson` if the sink cuts those to milliseconds.
 pub const VALUES: &str = "mainstem.table.values";
 /// If it is set, the key of those records is a struct with this one field.
 pub const KEY_FIELD: &str = "mainstem.table.key.field";
@@ -80,6 +81,8 @@ pub const TABLE_FIELD: &str = "mainstem.table.name.field";
 pub const INSTANT_MICROS: &str = "io.mainstem.time.InstantMicros";
 /// Names the schema of microseconds since 1970 on a clock without a zone.
 pub const LOCAL_MICROS: &str = "io.mainstem.time.LocalMicros";
+/// Names the schema of microseconds since midnight.
+pub const TIME_MICROS: &str = "io.mainstem.time.TimeMicros";
 
 /// Names the schema of a struct, a list or a map that is a `jsonb` in SQL.
 pub const DOCUMENT: &str = "io.mainstem.data.Document";
@@ -260,11 +263,10 @@ pub trait TableTarget: Send {
         Box::pin(async { Err(AppendError::Target(error)) })
     }
 
-    /// Whether the table that it has opened last can do without the values of a generated column of
-    /// the original.
-    fn can_do_without(&self, column: &str) -> bool {
+    /// Whether the table that it has opened last has a column, also one that its layout lacks.
+    fn has_column(&self, column: &str) -> bool {
         let _ = column;
-        true
+        false
     }
 
     /// Returns those of the table that it has opened last. The worker stops that table, unless its

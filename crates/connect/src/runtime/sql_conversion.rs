@@ -62,7 +62,7 @@ impl ValueOptions {
                 "number" => Decimals::Converted(Conversion::Number),
                 "round" => Decimals::Converted(Conversion::RoundToPlaces(places)),
                 // A file has the scale that the worker's own schema names.
-                _ if Types::of(settings) == Types::Columnar => {
+                _ if Types::of(settings).is_columnar() => {
                     Decimals::Fitted(DecimalSupport::places(places))
                 }
                 _ => Decimals::Fitted(support),

@@ -12,27 +12,54 @@ const DEFAULT_DIGITS: (i32, i32) = (38, 20);
 /// The same in a database. Only MySQL has such a limit.
 const DATABASE_DIGITS: (i32, i32) = (65, 30);
 
+const DAY_MICROS: i64 = 86_400_000_000;
+
 /// The types that a target has.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Types {
     /// Times are text, and their schemas name their types.
     Json,
-    /// Times have milliseconds.
-    Bson,
+    /// Dates and timestamps have types of their own, and a field can have any type.
+    Documents(Precision),
     /// Times have microseconds, and a column of decimals has one scale.
     Columnar,
+    /// The same, but a `time` is a number. Iceberg reads that from its text.
+    Parquet,
     /// Times are text, and schemas name the types of their columns.
     Relational,
+}
+
+/// What becomes of the microseconds of a timestamp in a document.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Precision {
+    /// They arrive.
+    Micros,
+    /// They are an error.
+    Millis,
+    /// They are cut off, by a sink of an earlier release.
+    CutToMillis,
 }
 
 impl Types {
     pub(super) fn of(settings: &Settings) -> Self {
         match settings.get(table_sink::VALUES).map(String::as_str) {
-            Some("bson") => Self::Bson,
+            Some("micros") => Self::Documents(Precision::Micros),
+            Some("millis") => Self::Documents(Precision::Millis),
+            Some("bson") => Self::Documents(Precision::CutToMillis),
+            Some("parquet") => Self::Parquet,
             Some("columnar") => Self::Columnar,
             Some("relational") => Self::Relational,
             _ => Self::Json,
         }
+    }
+
+    pub(super) fn is_columnar(self) -> bool {
+        matches!(self, Self::Columnar | Self::Parquet)
+    }
+
+    /// Whether a timestamp is a number of microseconds.
+    fn counts_micros(self) -> bool {
+        self.is_columnar() || self == Self::Documents(Precision::Micros)
     }
 
     pub(super) fn schema(self, column: &TargetColumn) -> Schema {
@@ -57,14 +84,15 @@ impl Types {
                 decimal(precision, scale)
             }
             (Type::Bytea, _) => Schema::bytes(),
-            (Type::Date, Self::Bson | Self::Columnar) => Schema::date(),
-            (Type::Timestamp | Type::TimestampTz, Self::Bson) => Schema::timestamp(),
-            (Type::Timestamp, Self::Columnar) => {
+            (Type::Date, Self::Documents(_) | Self::Columnar | Self::Parquet) => Schema::date(),
+            (Type::Timestamp, _) if self.counts_micros() => {
                 Schema::int64().with_name(table_sink::LOCAL_MICROS)
             }
-            (Type::TimestampTz, Self::Columnar) => {
+            (Type::TimestampTz, _) if self.counts_micros() => {
                 Schema::int64().with_name(table_sink::INSTANT_MICROS)
             }
+            (Type::Timestamp | Type::TimestampTz, Self::Documents(_)) => Schema::timestamp(),
+            (Type::Time, Self::Parquet) => Schema::int64().with_name(table_sink::TIME_MICROS),
             (Type::Date, Self::Json | Self::Relational) => debezium_text("time.IsoDate"),
             (Type::Time, Self::Json | Self::Columnar | Self::Relational) => {
                 debezium_text("time.IsoTime")
@@ -147,7 +175,7 @@ impl Types {
 
     /// Whether a time in the value loses its microseconds.
     pub(super) fn cuts(self, value: &sql_values::Value) -> bool {
-        self == Self::Bson && (has_micros(value) || value.items().iter().any(has_micros))
+        self == Self::Documents(Precision::CutToMillis) && has_micros(value)
     }
 
     /// Converts the value of a column. Such values as NaN, infinity and nested arrays keep their
@@ -159,12 +187,20 @@ impl Types {
         kind: Type,
         schema: &Schema,
     ) -> Result<Value> {
+        if self == Self::Documents(Precision::Millis) && has_micros(value) {
+            let text = value.to_text(kind, &Zone::utc());
+            return Err(Error::new(format!(
+                "the target keeps only milliseconds, but {column} has the value {text:.100}; \
+                 deliver a view that casts it to {}(3) or to text",
+                kind.base_name()
+            )));
+        }
         if let Some(converted) = self.convert(value, kind, schema) {
             return Ok(converted);
         }
 
         let text = value.to_text(kind, &Zone::utc());
-        if self != Self::Columnar {
+        if !self.is_columnar() {
             return Ok(text.into());
         }
         Err(Error::new(format!(
@@ -186,7 +222,7 @@ impl Types {
             (Sql::Float(number), Type::Float4, _) => Value::Float32(*number as f32),
             (Sql::Float(number), ..) => Value::Float64(*number),
             (Sql::Numeric(number), ..) => match schema.logical() {
-                Some(Logical::Decimal { scale }) if self == Self::Columnar => {
+                Some(Logical::Decimal { scale }) if self.is_columnar() => {
                     number.with_scale(scale)?.into()
                 }
                 _ => (**number).clone().into(),
@@ -199,9 +235,16 @@ impl Types {
             (Sql::Date(i32::MIN | i32::MAX) | Sql::Timestamp(i64::MIN | i64::MAX), ..) => {
                 return None;
             }
-            (Sql::Date(days), _, Self::Bson | Self::Columnar) => Value::Date(*days),
-            (Sql::Timestamp(micros), _, Self::Bson) => Value::Timestamp(micros.div_euclid(1000)),
-            (Sql::Timestamp(micros), _, Self::Columnar) => Value::Int64(*micros),
+            (Sql::Date(days), _, Self::Documents(_) | Self::Columnar | Self::Parquet) => {
+                Value::Date(*days)
+            }
+            (Sql::Timestamp(micros), ..) if self.counts_micros() => Value::Int64(*micros),
+            (Sql::Timestamp(micros), _, Self::Documents(_)) => {
+                Value::Timestamp(micros.div_euclid(1000))
+            }
+            // Parquet has no 24:00.
+            (Sql::Time(DAY_MICROS..), _, Self::Parquet) => return None,
+            (Sql::Time(micros), _, Self::Parquet) => Value::Int64(*micros),
             (Sql::Timestamp(_), _, Self::Json | Self::Relational) => value
                 .to_text(kind, &Zone::utc())
                 .replacen(' ', "T", 1)
@@ -232,7 +275,7 @@ pub(super) fn cut_warning(column: &str) -> String {
 
 fn has_micros(value: &sql_values::Value) -> bool {
     let sql_values::Value::Timestamp(micros) = value else {
-        return false;
+        return value.items().iter().any(has_micros);
     };
 
     // The infinities become text, which loses nothing.

@@ -2,7 +2,7 @@
 //!
 //! They have the names that Iceberg gives its own, such as `at_day=2027-01-09`. Times are in UTC.
 
-use connect_api::table_sink::{INSTANT_MICROS, LOCAL_MICROS};
+use connect_api::table_sink::{INSTANT_MICROS, LOCAL_MICROS, TIME_MICROS};
 use jiff::Timestamp;
 use schema::data::{Value, View};
 
@@ -72,6 +72,12 @@ fn text_of(field: View<'_>) -> String {
         Value::Null => String::new(),
         Value::Int64(micros) if matches!(type_name, Some(INSTANT_MICROS | LOCAL_MICROS)) => {
             iso(*micros)
+        }
+        Value::Int64(micros) if type_name == Some(TIME_MICROS) => {
+            let since_midnight = jiff::SignedDuration::from_micros(*micros);
+            jiff::civil::Time::midnight()
+                .wrapping_add(since_midnight)
+                .to_string()
         }
         Value::Date(days) => day(&iso(i64::from(*days).saturating_mul(MICROS_PER_DAY))),
         Value::String(text) if type_name.is_some_and(|it| it.ends_with("IsoDate")) => {

@@ -6,5 +6,6 @@
 pub mod elasticsearch;
 pub mod firebase;
 pub mod http;
+mod micros;
 pub mod snowflake;
 mod unchanged;

@@ -369,12 +369,12 @@ impl Delivery {
             input.check_key(&key)?;
         }
 
-        let mut missing = input.missing_columns.iter();
-        if let Some(name) = missing.find(|it| !target.can_do_without(it)) {
+        let mut required = input.required_columns().iter();
+        if let Some(name) = required.find(|it| !target.has_column(it)) {
             return Err(Error::new(format!(
                 "the copy would lack the generated column {name}, which PostgreSQL does not log; \
-                 create the target's table with that column, or leave it out of the source with \
-                 EXCEPT COLUMNS"
+                 leave it out of the source with EXCEPT COLUMNS, compute it in a query, or in a \
+                 database create the target's table with that column"
             )));
         }
 

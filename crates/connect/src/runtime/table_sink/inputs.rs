@@ -14,8 +14,8 @@ use client::{Admin, Cluster, admin::DescribeClusterOptions};
 use connect_api::{
     managed,
     table_sink::{
-        InexactKey, MANIFEST, TableLayout, TargetColumn, TargetRow, name_in_schemas, owner,
-        primary_key,
+        InexactKey, MANIFEST, REFUSES_MISSING_COLUMNS, TableLayout, TargetColumn, TargetRow,
+        name_in_schemas, owner, primary_key,
     },
 };
 use std::{
@@ -41,6 +41,7 @@ pub(super) struct Inputs {
     values: ValueOptions,
     keeps_schemas: bool,
     primary_key: Vec<String>,
+    refuses_missing_columns: bool,
     /// The topics that a grant opens in this pass over the tables, and since when.
     granted: BTreeMap<String, i64>,
     journals: BTreeMap<TopicIdentity, Directory>,
@@ -61,7 +62,8 @@ pub(super) struct Input {
     /// It is set if the sink shares its table with others.
     pub chosen_key: Option<ChosenKey>,
     /// As in [`TableState::missing_columns`].
-    pub missing_columns: Vec<String>,
+    missing_columns: Vec<String>,
+    refuses_missing_columns: bool,
     /// How the source's database compares columns, by their ids.
     collations: BTreeMap<u32, Collation>,
     version: u32,
@@ -78,6 +80,15 @@ impl Input {
             session.update(&self.name, |progress| {
                 progress.rounding.get_or_insert(warning);
             });
+        }
+    }
+
+    /// Returns the columns of the original that its rows lack, so that the target must compute them.
+    pub(super) fn required_columns(&self) -> &[String] {
+        if self.refuses_missing_columns {
+            &self.missing_columns
+        } else {
+            &[]
         }
     }
 
@@ -130,6 +141,7 @@ impl Inputs {
             values,
             keeps_schemas,
             primary_key: primary_key(settings),
+            refuses_missing_columns: settings.contains_key(REFUSES_MISSING_COLUMNS),
             granted: BTreeMap::new(),
             journals: BTreeMap::new(),
             fresh: BTreeSet::new(),
@@ -330,6 +342,8 @@ impl Inputs {
             missing_columns: state
                 .map(|it| it.missing_columns.clone())
                 .unwrap_or_default(),
+            // A sink that shares its table makes no copy.
+            refuses_missing_columns: self.refuses_missing_columns && chosen_key.is_none(),
             chosen_key,
             name: relation.name.clone(),
             log: log.clone(),

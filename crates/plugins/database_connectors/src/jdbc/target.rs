@@ -327,13 +327,12 @@ impl TableTarget for Target {
         Box::pin(self.append_events(table, batch))
     }
 
-    fn can_do_without(&self, column: &str) -> bool {
+    fn has_column(&self, column: &str) -> bool {
         let table = self
             .connection
             .as_ref()
             .and_then(|it| it.round.table.as_ref());
-        !self.pool.options.refuses_missing_columns
-            || table.is_some_and(|it| it.column(column).is_some())
+        table.is_some_and(|it| it.column(column).is_some())
     }
 
     fn inexact_keys(&self) -> Vec<InexactKey> {

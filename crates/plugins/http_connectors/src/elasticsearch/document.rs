@@ -229,7 +229,9 @@ impl Layout {
             out.object(members, |out, (name, member)| {
                 out.key(&name);
                 if is_mapped {
-                    self.mapping.write(out, member)
+                    self.mapping.write(out, member).map_err(|error| {
+                        Error::new(format!("the field `{name}` cannot be written: {error}"))
+                    })
                 } else {
                     json::write_plain(out, member)
                 }

@@ -1,5 +1,6 @@
 //! Pure: the mapping for a schema, and values in the form that this mapping expects.
 
+use crate::micros;
 use connect_api::Result;
 use connector_support::service::json::{self, Json};
 use schema::data::{Kind, Logical, Schema, Value, View};
@@ -16,6 +17,13 @@ pub(super) struct Mapping {
 
 impl Mapping {
     pub(super) fn of(self, schema: &Schema) -> serde_json::Value {
+        // A `date` is indexed in milliseconds, and a `date_nanos` refuses the years before 1970 and
+        // after 2262. With both, every timestamp arrives.
+        if micros::is_timestamp(schema) {
+            let nanos = json!({"type": "date_nanos", "ignore_malformed": true});
+            return json!({"type": "date", "fields": {"nanos": nanos}});
+        }
+
         let kind = match (schema.logical(), schema.kind()) {
             (Some(Logical::Decimal { .. }), _) | (_, Kind::Float64) => "double",
             (Some(_), _) => "date",
@@ -49,6 +57,10 @@ impl Mapping {
     }
 
     pub(super) fn write(self, out: &mut Json<'_>, view: View<'_>) -> Result<()> {
+        if let Some(micros) = micros::of(view) {
+            return write_micros(out, micros);
+        }
+
         match (view.value, view.schema.map(|schema| schema.kind())) {
             (Value::Map(entries), Some(Kind::Map(keys, values))) if !self.is_object(keys) => out
                 .array(entries.iter(), |out, (key, value)| {
@@ -149,6 +161,16 @@ fn write_time(out: &mut Json<'_>, millis: i64) -> Result<()> {
         out.string(&json::iso_text(&Value::Timestamp(millis))?.unwrap_or_default());
     } else {
         out.scalar(&Value::Int64(millis));
+    }
+    Ok(())
+}
+
+/// Writes ISO 8601. A year that this cannot express needs a number, which has only milliseconds.
+fn write_micros(out: &mut Json<'_>, micros: i64) -> Result<()> {
+    match micros::iso_text(micros) {
+        Ok(text) => out.string(&text),
+        Err(_) if micros % 1000 == 0 => out.scalar(&Value::Int64(micros / 1000)),
+        Err(error) => return Err(error),
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! Firestore refuses a whole commit for one bad document, so its rules are checked here first.
 
 use super::names;
-use crate::unchanged;
+use crate::{micros, unchanged};
 use connect_api::{Error, Result, record::SinkRecord};
 use connector_support::service::json::{self, Json, Member};
 use schema::data::{Value, View};
@@ -102,15 +102,15 @@ fn field_path(name: &str) -> String {
     format!("`{}`", name.replace('\\', r"\\").replace('`', r"\`"))
 }
 
-/// Returns the nanoseconds since 1970 of one of Debezium's timestamps.
-fn precise_timestamp(view: View<'_>) -> Option<i128> {
-    let unit = match view.schema?.name()?.strip_prefix("io.debezium.time.")? {
-        "Timestamp" => 1_000_000,
-        "MicroTimestamp" => 1000,
-        "NanoTimestamp" => 1,
-        _ => return None,
-    };
-    Some(i128::from(view.value.as_i64()?) * unit)
+/// Returns the microseconds since 1970 of one of Debezium's timestamps.
+fn debezium_micros(view: View<'_>) -> Option<i64> {
+    let number = view.value.as_i64()?;
+    match view.schema?.name()?.strip_prefix("io.debezium.time.")? {
+        "Timestamp" => Some(number.saturating_mul(1000)),
+        "MicroTimestamp" => Some(number),
+        "NanoTimestamp" => Some(number.div_euclid(1000)),
+        _ => None,
+    }
 }
 
 struct Encoder {
@@ -163,16 +163,9 @@ impl Encoder {
                 }
                 _ => self.value(json, element, depth + 1),
             })?;
-        } else if self.converts_timestamps
-            && let Some(nanos) = precise_timestamp(view)
-        {
-            let millis = i64::try_from(nanos.div_euclid(1_000_000)).unwrap_or(i64::MAX);
-            let text = json::iso_text(&Value::Timestamp(millis))?.unwrap_or_default();
-            json.raw(&format!(
-                r#"{{"timestampValue":"{}{:03}Z"}}"#,
-                text.trim_end_matches('Z'),
-                nanos.rem_euclid(1_000_000) / 1000
-            ));
+        } else if let Some(micros) = self.precise_timestamp(view) {
+            let text = micros::iso_text(micros)?;
+            json.raw(&format!(r#"{{"timestampValue":"{text}"}}"#));
             return Ok(());
         } else {
             return self.scalar(json, view.value);
@@ -180,6 +173,11 @@ impl Encoder {
 
         json.raw("}}");
         Ok(())
+    }
+
+    /// Returns the microseconds since 1970 of an integer that is a timestamp. Firestore keeps no more.
+    fn precise_timestamp(&self, view: View<'_>) -> Option<i64> {
+        micros::of(view).or_else(|| debezium_micros(view).filter(|_| self.converts_timestamps))
     }
 
     fn scalar(&mut self, json: &mut Json<'_>, value: &Value) -> Result<()> {

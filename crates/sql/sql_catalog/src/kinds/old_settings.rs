@@ -86,13 +86,13 @@ pub fn sink(system: &str, is_whole_schema: bool, stored: &Settings) -> Result<Co
     };
     let mut sink = Sink::from_options(system, GivenOptions(options), input)?;
     sink.events = events;
+    sink.defaults.refuses_missing_columns = stored.contains_key(REFUSES_MISSING_COLUMNS);
     if let Target::Jdbc(jdbc) = &mut sink.target {
         let has_default_schemas = stored.contains_key(SCHEMAS_BY_DEFAULT);
         jdbc.defaults = ReplicaDefaults {
             avoids_triggers,
             writes_numbers: false,
             appends_events: false,
-            refuses_missing_columns: stored.contains_key(REFUSES_MISSING_COLUMNS),
             schemas: jdbc.schemas.take_if(|_| has_default_schemas),
         };
     }

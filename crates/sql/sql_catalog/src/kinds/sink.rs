@@ -77,8 +77,20 @@ pub struct Sink {
     pub interval_ms: Option<u32>,
     pub decimals: Option<Decimals>,
     pub zero_dates: Option<ZeroDates>,
+    #[serde(default)]
+    pub defaults: SinkDefaults,
     /// What the statement gives to the connector under that one's own names.
     pub connector_settings: Settings,
+}
+
+/// What a sink does without an option, where one of an earlier release does something else.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SinkDefaults {
+    /// Whether times keep their microseconds in documents, and `time` its type in Parquet.
+    pub has_exact_times: bool,
+    /// Whether a table stops if its copy would lack a generated column of the original.
+    pub refuses_missing_columns: bool,
 }
 
 /// The events that a sink appends. A plain connector reads them from a topic.
@@ -151,6 +163,10 @@ impl Sink {
             interval_ms: options.take(&INTERVAL_MS)?.or(default_interval_ms),
             decimals: options.take(&DECIMALS)?,
             zero_dates: options.take(&ZERO_DATES)?,
+            defaults: SinkDefaults {
+                has_exact_times: false,
+                refuses_missing_columns: true,
+            },
             connector_settings: options.finish(&statement)?,
         })
     }
@@ -193,9 +209,13 @@ impl Sink {
         Ok(())
     }
 
-    /// Refuses an option that does not fit the columns of the sink's input.
+    /// Refuses an input whose columns do not fit the options or the target.
     pub fn check_columns(&self, columns: &[Column]) -> Result<()> {
-        self.target.kind().check_columns(columns)
+        let kind = self.target.kind();
+        if self.defaults.has_exact_times && kind.has_only_milliseconds() {
+            columns.iter().try_for_each(require_milliseconds)?;
+        }
+        kind.check_columns(columns)
     }
 
     /// Returns one of its options that the previous release would not follow after a rollback.
@@ -203,24 +223,15 @@ impl Sink {
         self.target.kind().new_option(self)
     }
 
-    /// Refuses a column that the key of an event would overwrite, and returns a warning about the
-    /// first column that loses precision.
-    pub fn check_event_columns(&self, columns: &[Column]) -> Result<Option<String>> {
+    /// Refuses a column that the key of an event would overwrite.
+    pub fn check_event_columns(&self, columns: &[Column]) -> Result<()> {
         let kind = self.target.kind();
         let is_taken = |column: &&Column| kind.event_key().contains(&column.name.as_str());
         if let Some(Column { name, .. }) = columns.iter().find(is_taken) {
             let message = format!("the sink needs the name {name} for the key of an event");
             return Err(invalid(message).with_hint("Give the column another name with AS."));
         }
-
-        let is_time = |column: &&Column| matches!(column.kind, Type::Timestamp | Type::TimestampTz);
-        let time = columns.iter().find(is_time);
-        Ok(time.filter(|_| kind.cuts_microseconds()).map(|it| {
-            format!(
-                "the target keeps only the milliseconds of times such as {}",
-                it.name
-            )
-        }))
+        Ok(())
     }
 
     /// Returns the settings of its connector.
@@ -246,6 +257,9 @@ impl Sink {
         let Some(events) = &self.events else {
             let interval = self.interval_ms.map(|it| it.to_string());
             settings.fix_if_set(table_sink::INTERVAL, interval);
+            if self.defaults.refuses_missing_columns {
+                settings.fix(table_sink::REFUSES_MISSING_COLUMNS, "true");
+            }
             return settings;
         };
 
@@ -312,6 +326,7 @@ impl Sink {
     /// Whether its statement asks for what a stored sink does, whichever defaults that has got.
     pub fn has_options_of(&self, stored: &Self) -> bool {
         let mut wanted = self.clone();
+        wanted.defaults = stored.defaults;
         if let (Target::Jdbc(jdbc), Some(stored)) = (&mut wanted.target, stored.jdbc()) {
             jdbc.adopt_defaults_of(stored);
             // The plain connector of an earlier sink of events has no setting for such an option.
@@ -341,6 +356,7 @@ impl Sink {
         let mut sink = self.clone();
         sink.target.kind_mut().forget_tuning();
         sink.interval_ms = None;
+        sink.defaults = SinkDefaults::default();
         sink.connector_settings.retain(|key, _| {
             !(is_event_setting(key) || key.contains("interval") || key.contains("password"))
         });
@@ -356,6 +372,27 @@ impl Sink {
         }
         sink
     }
+}
+
+/// Refuses a column of timestamps whose type allows microseconds. A stop at the first such value could
+/// come much later, and an event that waits for the connector could no longer be cast.
+fn require_milliseconds(column: &Column) -> Result<()> {
+    const MILLISECOND_PLACES: i32 = 3;
+
+    let element = column.kind.element().unwrap_or(column.kind);
+    let is_timestamp = matches!(element, Type::Timestamp | Type::TimestampTz);
+    if !is_timestamp || (0..=MILLISECOND_PLACES).contains(&column.modifier) {
+        return Ok(());
+    }
+
+    let name = &column.name;
+    let kind = element.base_name();
+    let brackets = if column.kind.is_array() { "[]" } else { "" };
+    let message = format!("the target keeps only milliseconds, but {name} can have microseconds");
+    Err(invalid(message).with_hint(format!(
+        "Select {name}::{kind}(3){brackets} in the sink's query to round it, or {name}::text to \
+         keep all digits."
+    )))
 }
 
 fn is_event_setting(name: &str) -> bool {

@@ -116,6 +116,23 @@ fn an_earlier_sink_goes_on_writing_text_into_sqlite() {
 }
 
 #[test]
+fn an_earlier_sink_of_documents_keeps_its_settings_in_a_file() {
+    let mut written = tables("MONGODB (url = 'mongodb://s', database = 'd')").unwrap();
+    let mut stored = written.settings();
+    stored.remove(connect_api::table_sink::REFUSES_MISSING_COLUMNS);
+    let earlier = converted("mongodb", &stored);
+    written.defaults.has_exact_times = true;
+
+    assert_eq!(earlier.settings(), stored);
+    assert!(written.has_options_of(&earlier));
+    assert!(written.shares_target_with(&earlier));
+
+    let columns = [query::Column::new("at", query::Type::TimestampTz)];
+    assert!(earlier.check_columns(&columns).is_ok());
+    assert!(written.check_columns(&columns).is_err());
+}
+
+#[test]
 fn only_postgresql_keeps_schemas_unasked() {
     for (options, expected) in [
         ("url = 'postgres://db/copy'", true),

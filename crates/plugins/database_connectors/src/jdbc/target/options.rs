@@ -4,8 +4,7 @@ use crate::database::{address::Dialect, driver::Error};
 use connect_api::{
     config_def::Settings,
     table_sink::{
-        APPENDS, NAMESPACE, NEW_COLUMNS, PRIMARY_KEY, REFUSES_MISSING_COLUMNS, SCHEMAS,
-        SCHEMAS_BY_DEFAULT, TRIGGERS,
+        APPENDS, NAMESPACE, NEW_COLUMNS, PRIMARY_KEY, SCHEMAS, SCHEMAS_BY_DEFAULT, TRIGGERS,
     },
 };
 use std::sync::{
@@ -20,8 +19,6 @@ pub(super) struct Options {
     pub triggers: Triggers,
     /// Whether it adds columns to the tables that it has adopted.
     pub adds_columns: bool,
-    /// Whether a copy must have the generated columns of its original.
-    pub refuses_missing_columns: bool,
     /// Whether the name of a layout can have a schema.
     pub keeps_schemas: bool,
     /// The name of its connector, if others may write its table too.
@@ -60,7 +57,6 @@ impl Options {
                 _ => Triggers::Undecided,
             },
             adds_columns: setting(NEW_COLUMNS) == "add",
-            refuses_missing_columns: settings.contains_key(REFUSES_MISSING_COLUMNS) && !is_shared,
             keeps_schemas: setting(SCHEMAS) == "keep" && may_keep_schemas,
             sharer: is_shared.then(|| setting("name").to_owned()),
             may_skip_triggers: Arc::default(),

@@ -6,7 +6,7 @@ use super::{
     tree::{self, Node, Shape},
 };
 use crate::format::{DECIMAL_PRECISION, Writer, or_default};
-use connect_api::table_sink::{INSTANT_MICROS, LOCAL_MICROS};
+use connect_api::table_sink::{INSTANT_MICROS, LOCAL_MICROS, TIME_MICROS};
 use parquet::{
     basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical},
     errors::ParquetError,
@@ -165,6 +165,10 @@ fn column_type(name: &str, schema: &Schema, is_optional: bool) -> Result<Arc<Typ
                 name == INSTANT_MICROS,
                 TimeUnit::MICROS,
             )),
+        ),
+        (_, Kind::Int64) if schema.name() == Some(TIME_MICROS) => (
+            Physical::INT64,
+            Some(LogicalType::time(false, TimeUnit::MICROS)),
         ),
         (_, Kind::Int64) => (Physical::INT64, None),
         (_, Kind::Float32) => (Physical::FLOAT, None),

@@ -1,4 +1,5 @@
 //! The settings that a sink derives for its connector.
+use super::Sink;
 use connect_api::{
     config_def::Settings,
     table_sink::{RECORDS, VALUES},
@@ -24,6 +25,12 @@ impl DerivedSettings {
         if let Some(value) = value {
             self.fix(key, value.as_ref());
         }
+    }
+
+    /// Lets the connector get documents. `exact_values` are its [`VALUES`] unless it cuts times.
+    pub(super) fn fix_documents(&mut self, sink: &Sink, exact_values: &str) {
+        let is_exact = sink.defaults.has_exact_times;
+        self.fix_records("documents", if is_exact { exact_values } else { "bson" });
     }
 
     /// Says in which [`RECORDS`] and [`VALUES`] the connector gets the rows.

@@ -44,21 +44,17 @@ impl TargetKind for Firestore {
         })
     }
 
-    fn configure(&self, _sink: &Sink, settings: &mut DerivedSettings) {
+    fn configure(&self, sink: &Sink, settings: &mut DerivedSettings) {
         settings.fix(CLASS, "io.mainstem.connect.firebase.FirestoreSinkConnector");
         settings.fix_if_set(PROJECT_SETTING, self.project.as_ref());
         settings.fix_if_set(URL_SETTING, self.url.as_ref());
         settings.fix_if_set("gcp.firebase.credentials.json", self.credentials.as_ref());
-        settings.fix_records("documents", "bson");
+        settings.fix_documents(sink, "micros");
     }
 
     fn place(&self, given: &Settings) -> Option<Vec<Option<String>>> {
         let project = self.project.as_ref().or(given.get(PROJECT_SETTING));
         let url = self.url.as_ref().or(given.get(URL_SETTING));
         Some(vec![project.cloned(), url.cloned()])
-    }
-
-    fn cuts_microseconds(&self) -> bool {
-        true
     }
 }

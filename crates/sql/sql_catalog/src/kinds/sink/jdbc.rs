@@ -90,9 +90,6 @@ pub struct ReplicaDefaults {
     /// them, whose tables have other types.
     #[serde(default)]
     pub appends_events: bool,
-    /// Whether a table stops if its copy would lack a generated column of the original.
-    #[serde(default)]
-    pub refuses_missing_columns: bool,
     pub schemas: Option<Schemas>,
 }
 
@@ -132,7 +129,6 @@ impl TargetKind for Jdbc {
                 avoids_triggers: true,
                 writes_numbers: false,
                 appends_events: false,
-                refuses_missing_columns: true,
                 schemas: None,
             },
         };
@@ -181,7 +177,6 @@ impl TargetKind for Jdbc {
         self.triggers = None;
         self.defaults.avoids_triggers = false;
         self.defaults.appends_events = false;
-        self.defaults.refuses_missing_columns = false;
     }
 
     fn check_columns(&self, columns: &[Column]) -> Result<()> {
@@ -230,9 +225,6 @@ impl Jdbc {
         settings.fix_if_set(table_sink::NAMESPACE, self.schema.as_ref());
         settings.fix_if_set(table_sink::TRIGGERS, triggers.or(default_triggers));
         settings.fix_if_set(table_sink::NEW_COLUMNS, new_columns);
-        if self.defaults.refuses_missing_columns {
-            settings.fix(table_sink::REFUSES_MISSING_COLUMNS, "true");
-        }
 
         if let Some(schemas) = self.schemas.or(self.defaults.schemas) {
             settings.fix(table_sink::SCHEMAS, SCHEMAS.word_for(&schemas));

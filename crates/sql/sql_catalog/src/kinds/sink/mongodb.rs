@@ -32,7 +32,7 @@ impl TargetKind for Mongodb {
         })
     }
 
-    fn configure(&self, _sink: &Sink, settings: &mut DerivedSettings) {
+    fn configure(&self, sink: &Sink, settings: &mut DerivedSettings) {
         settings.fix(CLASS, "com.mongodb.kafka.connect.MongoSinkConnector");
         settings.fix("connection.uri", &self.url);
         settings.fix("database", &self.database);
@@ -44,7 +44,7 @@ impl TargetKind for Mongodb {
         settings.fix("document.id.strategy.overwrite.existing", "true");
         settings.fix("delete.on.null.values", "true");
         settings.fix(KEY_FIELD, "_id");
-        settings.fix_records("documents", "bson");
+        settings.fix_documents(sink, "millis");
     }
 
     fn place(&self, _given: &Settings) -> Option<Vec<Option<String>>> {
@@ -55,7 +55,7 @@ impl TargetKind for Mongodb {
         &["_id"]
     }
 
-    fn cuts_microseconds(&self) -> bool {
+    fn has_only_milliseconds(&self) -> bool {
         true
     }
 }

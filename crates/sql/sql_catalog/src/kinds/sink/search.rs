@@ -43,7 +43,7 @@ impl TargetKind for SearchIndex {
         })
     }
 
-    fn configure(&self, _sink: &Sink, settings: &mut DerivedSettings) {
+    fn configure(&self, sink: &Sink, settings: &mut DerivedSettings) {
         settings.fix(
             CLASS,
             "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
@@ -57,7 +57,7 @@ impl TargetKind for SearchIndex {
         settings.fix("behavior.on.null.values", "delete");
         settings.fix("behavior.on.malformed.documents", "fail");
         settings.fix("drop.invalid.message", "false");
-        settings.fix_records("documents", "bson");
+        settings.fix_documents(sink, "micros");
     }
 
     fn place(&self, _given: &Settings) -> Option<Vec<Option<String>>> {
@@ -71,9 +71,5 @@ impl TargetKind for SearchIndex {
 
     fn event_key(&self) -> &'static [&'static str] {
         &["_id"]
-    }
-
-    fn cuts_microseconds(&self) -> bool {
-        true
     }
 }

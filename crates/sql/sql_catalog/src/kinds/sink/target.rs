@@ -69,7 +69,7 @@ pub(super) trait TargetKind {
     }
 
     /// Whether the target keeps no more than the milliseconds of a time.
-    fn cuts_microseconds(&self) -> bool {
+    fn has_only_milliseconds(&self) -> bool {
         false
     }
 }

@@ -146,6 +146,7 @@ impl Editor<'_> {
         self.warnings.extend(plain_secrets(&create.options));
         let mut sink = self.new_sink(create, config, role);
         self.choose_decimals(&mut sink, None)?;
+        self.choose_defaults(&mut sink, None)?;
         if let SinkInput::Relation(name) = &create.input {
             sink.wait = Some(InputWait {
                 written_name: Some(name.name.clone()),
@@ -214,6 +215,30 @@ impl Editor<'_> {
         if let Target::Jdbc(jdbc) = &mut sink.target {
             jdbc.defaults.writes_numbers = writes_numbers;
         }
+        Ok(())
+    }
+
+    /// A sink that continues an `earlier` one writes as that has done. Any other gets exact times once
+    /// the upgrade is confirmed, because release 0.5.0 would write other types after a rollback.
+    pub(super) fn choose_defaults(
+        &self,
+        new: &mut ManagedConnector,
+        earlier: Option<&Sink>,
+    ) -> Result<()> {
+        let ConnectorConfig::Sink(sink) = &mut new.config else {
+            return Ok(());
+        };
+        if let Some(earlier) = earlier {
+            sink.defaults = earlier.defaults;
+            return Ok(());
+        }
+
+        let client = self.scope.client;
+        let check = client
+            .service
+            .commands
+            .check_new_format("a sink with exact times");
+        sink.defaults.has_exact_times = client.control.wait(Box::pin(check))?.is_ok();
         Ok(())
     }
 

@@ -52,7 +52,9 @@ impl Editor<'_> {
             mut connector,
         } = self.new_query_sink(create)?;
         self.choose_decimals(&mut connector, old)?;
-        self.choose_writer_of_events(&mut connector, &view, old)?;
+        let earlier = self.continued_sink(&connector, &view, old)?;
+        self.choose_defaults(&mut connector, earlier.as_ref())?;
+        self.choose_writer_of_events(&mut connector, earlier.as_ref())?;
         if let Some(old) = old {
             require_owner(self.scope, old)?;
             require_creator(self.scope, old)?;
@@ -75,8 +77,7 @@ impl Editor<'_> {
         self.warnings.extend(plain_secrets(&create.options));
         let effect = if plan.emits() {
             if let Some(sink) = connector.sink() {
-                self.warnings
-                    .extend(sink.check_event_columns(plan.columns())?);
+                sink.check_event_columns(plan.columns())?;
             }
             "appends events"
         } else {
@@ -87,13 +88,28 @@ impl Editor<'_> {
         Ok(format!("{verb} the sink {}, which {effect}.", create.name))
     }
 
+    /// Returns the sink that a new one replaces, or the dropped one after whose events it goes on.
+    fn continued_sink(
+        &self,
+        new: &ManagedConnector,
+        view: &Relation,
+        old: Option<&ManagedConnector>,
+    ) -> Result<Option<Sink>> {
+        if old.is_some() || !new.delivers_events() {
+            return Ok(old.and_then(ManagedConnector::sink).cloned());
+        }
+
+        let topic = view.query.option("topic");
+        let dropped = self.predecessor(view, |it| it.view.read_topic() == topic)?;
+        Ok(dropped.and_then(|it| it.connector.as_ref()?.sink().cloned()))
+    }
+
     /// Lets a database get events as it gets tables. A sink that continues an earlier one spells its
     /// values as that has done, unless it has an option that the plain connector lacks.
     fn choose_writer_of_events(
         &self,
         new: &mut ManagedConnector,
-        view: &Relation,
-        old: Option<&ManagedConnector>,
+        earlier: Option<&Sink>,
     ) -> Result<()> {
         let ConnectorConfig::Sink(sink) = &mut new.config else {
             return Ok(());
@@ -102,17 +118,10 @@ impl Editor<'_> {
             return Ok(());
         }
 
-        let earlier = if let Some(old) = old {
-            old.jdbc().map(|it| it.defaults)
-        } else {
-            let topic = view.query.option("topic");
-            let dropped = self.predecessor(view, |it| it.view.read_topic() == topic)?;
-            dropped.and_then(|it| Some(it.connector.as_ref()?.jdbc()?.defaults))
-        };
         let appends_events = if sink.new_option().is_some() {
             true
-        } else if let Some(earlier) = earlier {
-            earlier.appends_events
+        } else if let Some(earlier) = earlier.and_then(Sink::jdbc) {
+            earlier.defaults.appends_events
         } else {
             let client = self.scope.client;
             let commands = &client.service.commands;
