@@ -3,6 +3,7 @@
 import json
 from datetime import UTC, datetime
 from decimal import Decimal
+from operator import itemgetter
 
 import psycopg
 import pytest
@@ -19,6 +20,7 @@ from targets import Iceberg
 
 from suitekit.processes import run
 from suitekit.servers import MAINSTEM
+from suitekit.waiting import until_matches
 
 SENT = datetime(2026, 1, 31, 10, 0, 0, 123000, tzinfo=UTC)
 Field = descriptor_pb2.FieldDescriptorProto
@@ -379,6 +381,51 @@ def test_a_lake_gets_the_structure_and_the_digits_of_avro(dev, registry, tmp_pat
     expected = dev.query("SELECT items::text FROM to_lake ORDER BY id")
     assert [(it["items"],) for it in read_lake(dev, texts, "texts")] == expected
     for sink in ["nested", "nested_files", "texts"]:
+        dev.query(f"DROP SINK {sink} DELETE TOPIC")
+
+
+def test_a_table_in_a_lake_gets_the_structure_and_the_digits_too(dev, registry, tmp_path):
+    money = {"type": "bytes", "logicalType": "decimal", "precision": 10, "scale": 2}
+    sent = field("sent", {"type": "long", "logicalType": "timestamp-millis"})
+
+    def send_order(number, item_fields, item):
+        fields = [
+            field("id", "int"),
+            field("total", money),
+            field("items", {"type": "array", "items": record("Item", *item_fields)}),
+            field("tags", {"type": "map", "values": "long"}),
+        ]
+        order = {"id": number, "total": Decimal("20.10"), "items": [item], "tags": {"a": 2**60}}
+        send(dev, "keyed_lake", write_avro(registry, "keyed_lake", fields, order), key=number)
+        return order | {"tags": [("a", 2**60)]}
+
+    def without_key(rows):
+        return [{k: v for k, v in it.items() if not k.startswith("_")} for it in rows]
+
+    by_id = itemgetter("id")
+    item = {"price": Decimal("19.49"), "sent": SENT}
+    first = send_order(1, [field("price", money), sent], item)
+    lake = Iceberg()
+    files = f"FILES (url = '{tmp_path}', format = 'parquet', interval_ms = 200)"
+    dev.query("CREATE SOURCE keyed_lake (*, PRIMARY KEY (id)) FROM KAFKA")
+    dev.query("CREATE MATERIALIZED VIEW keyed_view AS SELECT * FROM keyed_lake")
+    dev.query(f"CREATE SINK changing FROM keyed_lake INTO {lake.into[:-1]}, table = 'orders')")
+    dev.query(f"CREATE SINK changing_files FROM (SELECT * FROM keyed_view) INTO {files}")
+
+    assert without_key(read_lake(dev, lake, "changing")) == [first]
+    assert str(lake.table("orders").schema().find_type("total")) == "decimal(10, 2)"
+    dev.query("FLUSH changing_files")
+    [file] = (tmp_path / "changing_files").rglob("*.parquet")
+    assert without_key(parquet.ParquetFile(file).read().to_pylist()) == [first]
+
+    later = [field("note", ["null", "string"], default=None), field("price", money), sent]
+    send_order(2, later, item | {"note": "gift"})
+    second = send_order(2, later, item | {"note": "urgent"})
+    first["items"] = [item | {"note": None}]
+    # The table waits until SQL has read the new version.
+    until_matches(lambda: sorted(without_key(lake.read("orders")), key=by_id), [first, second])
+    assert [row[1] for row in dev.query("CHECK SINK changing")] == ["equal"]
+    for sink in ["changing", "changing_files"]:
         dev.query(f"DROP SINK {sink} DELETE TOPIC")
 
 

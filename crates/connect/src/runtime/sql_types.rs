@@ -3,8 +3,7 @@
 use crate::{Error, Result, config_def::Settings};
 use connect_api::table_sink::{self, TargetColumn};
 use schema::data::{Kind, Logical, Schema, Value};
-use sql_values::{Type, Zone};
-use table::events::Shape;
+use sql_values::{Type, Zone, shape::Shape};
 
 /// What a column with a fixed scale gets for a `numeric` that declares none. It holds a quotient.
 const DEFAULT_DIGITS: (i32, i32) = (38, 20);

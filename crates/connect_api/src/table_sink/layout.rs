@@ -2,7 +2,7 @@
 //! these types as JSON.
 
 use serde::{Deserialize, Serialize};
-use sql_values::{Type, data::MODIFIER_OFFSET};
+use sql_values::{Type, data::MODIFIER_OFFSET, shape::Shape};
 
 /// One table of a sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +39,9 @@ pub struct TargetColumn {
     pub modifier: i32,
     /// PostgreSQL's text of its value in the rows that are older than the column.
     pub missing_value: Option<String>,
+    /// The structure that a lake gets for a `jsonb`. Its values then have the form for that shape.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shape: Option<Shape>,
 }
 
 /// A type of PostgreSQL. It is stored as its name in `pg_type`, which for an array begins with `_`.
@@ -225,7 +228,7 @@ mod tests {
             name: name.to_owned(),
             column_type: type_name.to_owned().into(),
             modifier: -1,
-            missing_value: None,
+            ..TargetColumn::default()
         });
         TableLayout {
             columns: columns.collect(),

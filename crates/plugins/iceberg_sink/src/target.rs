@@ -5,6 +5,7 @@
 
 mod columns;
 mod copy;
+mod nested;
 mod state;
 
 use super::{

@@ -8,7 +8,6 @@
 //! members, and Avro and Protobuf by their `writer_schema`. `cells` then applies the columns' rules.
 pub mod avro;
 mod cells;
-mod decimals;
 pub mod decoder;
 mod field_names;
 mod kafka_keys;

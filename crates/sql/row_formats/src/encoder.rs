@@ -22,11 +22,11 @@ use pinned::PinnedEncoder;
 use query::{Column, Error, SqlState, Type, Value, Zone, algebra::canonical_number};
 use registered::RegistryEncoder;
 use schema::{SchemaId, data::Rounding, registry::Format};
+use sql_values::shape::Shapes;
 use std::{
     borrow::Cow,
     sync::{Arc, atomic::AtomicBool},
 };
-use table::events::Shapes;
 
 /// Writes the keys or the values of one topic.
 #[derive(Debug)]

@@ -6,24 +6,22 @@
 //! The shapes are those of the subject's latest version. A value that does not fit, as with a nested
 //! field that was added since, makes the encoder widen them to all versions. Each event names its
 //! shapes, so the target follows.
-mod conversion;
 mod schemas;
 
 use crate::{
     encoder::{EncodeError, RowEncoder},
     source::{RecordFormat, TopicSource, reader_schema::ReaderColumn},
 };
-use conversion::Misfit;
 use parking_lot::Mutex;
 use query::{Column, Error, SqlState, Type, Value};
 use schema::registry::Registry;
 use schemas::Versions;
+use sql_values::shape::{Misfit, Shape, Shapes};
 use std::{
     collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
-use table::events::{Shape, Shapes};
 
 /// Values that fit no version cause one request in this time for each place.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(10);
@@ -56,6 +54,24 @@ impl SourceField {
             format: source.format,
             reader: reader.clone(),
         })
+    }
+
+    /// Returns the shape that holds its values in all versions, if that suits a column of this type.
+    /// It blocks on the registry.
+    pub fn widest_shape(
+        &self,
+        registry: &Arc<dyn Registry>,
+        kind: Type,
+    ) -> Result<Option<Shape>, schema::Error> {
+        let mut newest_first = schemas::shapes(registry, self, Versions::All)?
+            .into_iter()
+            .rev();
+        let Some(mut shape) = newest_first.next().filter(|it| suits(it, kind)) else {
+            return Ok(None);
+        };
+
+        newest_first.for_each(|other| schemas::widen(&mut shape, other));
+        Ok(Some(shape))
     }
 }
 
@@ -119,7 +135,7 @@ impl LakeEncoder {
     fn shaped(&self, row: &[Value], shapes: &Shapes) -> Result<Vec<Value>, Misfit> {
         let mut shaped = row.to_vec();
         for (&position, shape) in shapes {
-            let value = conversion::of_column(&row[position], shape, self.fields[&position].format);
+            let value = shape.convert(&row[position]);
             shaped[position] = value.map_err(|it| it.within(&self.columns[position].name))?;
         }
         Ok(shaped)
@@ -178,5 +194,59 @@ fn suits(shape: &Shape, kind: Type) -> bool {
         | (Shape::Decimal { .. }, Type::Numeric) => true,
         (Shape::List { items }, Type::Array(element)) => suits(items, *element),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use query::Json;
+    use schema::data::Decimal;
+    use sql_values::shape::Member;
+
+    fn convert(json: &str) -> Result<Value, Misfit> {
+        let member = |name: &str, shape| Member::new(name, name, shape);
+        let price = Shape::Decimal {
+            precision: 4,
+            scale: 2,
+        };
+        let members = vec![
+            member("price", price),
+            member("count", Shape::Scalar(Type::Int8)),
+        ];
+        let items = Box::new(Shape::Struct { members });
+
+        let document = Value::Jsonb(Json::parse(json).unwrap());
+        Shape::List { items }.convert(&document)
+    }
+
+    #[test]
+    fn members_are_in_the_order_of_their_schema() {
+        let price = Value::numeric(Decimal::new(150, 2));
+        let expected = vec![
+            Value::array(vec![price, Value::Int(7)]),
+            Value::array(vec![Value::Null, Value::Null]),
+        ];
+        let found = convert(r#"[{"count": "7", "price": 1.5}, {"gone": null}]"#);
+        assert_eq!(found.unwrap(), Value::array(expected));
+    }
+
+    #[test]
+    fn nothing_is_dropped_or_rounded() {
+        for (json, expected) in [
+            (r#"[{"new": 1}]"#, "new is in no version"),
+            (
+                r#"[{"price": 1.555}]"#,
+                "price is 1.555, which does not fit",
+            ),
+            (r#"[{"price": 100}]"#, "price is 100, which does not fit"),
+            (
+                r#"[{"count": 1.5}]"#,
+                "count is 1.5, which does not have the type",
+            ),
+        ] {
+            let message = convert(json).unwrap_err().to_string();
+            assert!(message.starts_with(expected), "{message}");
+        }
     }
 }

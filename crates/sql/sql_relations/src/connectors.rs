@@ -8,6 +8,7 @@ pub mod choice_changes;
 pub mod clause;
 pub mod connect;
 mod event_warnings;
+mod lake_types;
 pub mod service;
 pub mod source_state;
 mod source_tables;

@@ -10,6 +10,7 @@ pub mod interval;
 mod interval_input;
 pub mod json;
 mod kind;
+pub mod messages;
 pub mod numeric;
 pub mod ordered_key;
 mod output;

@@ -17,6 +17,7 @@ pub mod index;
 pub mod keywords;
 mod relation;
 mod rules;
+pub mod shape;
 pub mod shared;
 
 pub use collation::Collation;

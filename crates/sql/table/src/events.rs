@@ -9,10 +9,6 @@
 //!
 //! Until an upgrade from release 0.5.0 is confirmed, a value is a JSON object instead, as in a
 //! table's topic. Dead letters keep that form, because people read them.
-mod shape;
-
-pub use shape::{Member, Shape, Shapes};
-
 use crate::{
     Loss, Result, TableColumn,
     journal::to_json,
@@ -20,7 +16,10 @@ use crate::{
 };
 use bytes::Buf;
 use serde::{Deserialize, Serialize};
-use sql_values::{Column, Type, Value, Zone, decode_row, encode_row};
+use sql_values::{
+    Column, Type, Value, Zone, decode_row, encode_row,
+    shape::{Shape, Shapes},
+};
 
 /// The header with the types, as in `int4,numeric:655366`. A colon precedes a type modifier.
 pub const TYPES_HEADER: &str = "mainstem.types";

@@ -8,6 +8,7 @@ use crate::{
 };
 use client::{Cluster, admin::IsolationLevel::ReadCommitted, consumer::ConsumedRecord};
 use serde::{Deserialize, Serialize};
+use sql_values::shape::Shapes;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -92,6 +93,12 @@ pub enum Origin {
         /// The positions of those whose decimals the query has rounded already, such as quotients.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         quotients: Vec<usize>,
+        /// What a lake gets for its columns of the type `jsonb`.
+        #[serde(default, skip_serializing_if = "Shapes::is_empty")]
+        shapes: Shapes,
+        /// Whether the schema registry has yet to tell those, so that the sink must wait.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        awaits_shapes: bool,
     },
 }
 

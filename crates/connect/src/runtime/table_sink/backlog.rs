@@ -231,7 +231,7 @@ impl Backlog {
         };
         let mut page = page.map_err(read_error)?;
         if let Some(rows) = &mut page {
-            input.convert(session, rows);
+            input.convert(session, rows)?;
         }
         Ok(page)
     }

@@ -8,7 +8,7 @@ use crate::{Result, runtime::task::Context};
 use bytes::{Buf, Bytes};
 use connect_api::{
     managed::{Mismatch, TableComparison},
-    table_sink::{TableLayout, TableTarget, TargetRow},
+    table_sink::{TableLayout, TableTarget, TargetColumn, TargetRow},
 };
 use sql_values::{Type, Value, Zone, canonical_number};
 use std::sync::Arc;
@@ -82,7 +82,7 @@ impl Snapshot {
             .next_rows(&input.format, &mut cursor)
             .map_err(read_error)?
         {
-            input.convert(session, &mut rows);
+            input.convert(session, &mut rows)?;
             rows.iter()
                 .try_for_each(|row| comparison.expect(row))
                 .map_err(read_error)?;
@@ -216,10 +216,14 @@ impl<'a> Comparison<'a> {
         let others = (0..row.len()).filter(|at| !key.contains(at)).take(3);
         let values = others.map(|at| match &row[at] {
             Value::Null => "NULL".to_owned(),
-            value => format!(
-                "{:.30}",
-                value.to_text(self.layout.columns[at].kind(), &self.utc)
-            ),
+            value => {
+                let column = &self.layout.columns[at];
+                let text = shaped_text(value, column);
+                format!(
+                    "{:.30}",
+                    text.unwrap_or_else(|| value.to_text(column.kind(), &self.utc))
+                )
+            }
         });
         format!(" ({})", Vec::from_iter(values).join(", "))
     }
@@ -229,6 +233,8 @@ impl<'a> Comparison<'a> {
         let mut conditions = Vec::new();
         let mut hash = Xxh3::new();
         for (position, (value, column)) in row.iter().zip(&self.layout.columns).enumerate() {
+            let shaped = shaped_text(value, column).map(Value::from);
+            let value = shaped.as_ref().unwrap_or(value);
             let text = (!value.is_null()).then(|| self.canonical(value, column.kind()));
             hash.update(&text.as_ref().map_or(usize::MAX, String::len).to_le_bytes());
 
@@ -259,4 +265,10 @@ impl<'a> Comparison<'a> {
         };
         canonical.to_text(kind, &self.utc)
     }
+}
+
+/// Returns the JSON of a value that has the form for its column's shape.
+fn shaped_text(value: &Value, column: &TargetColumn) -> Option<String> {
+    let shape = column.shape.as_ref()?;
+    matches!(value, Value::Array(_)).then(|| shape.json(value))
 }

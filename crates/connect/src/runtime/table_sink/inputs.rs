@@ -18,6 +18,7 @@ use connect_api::{
         name_in_schemas, owner, primary_key,
     },
 };
+use sql_values::shape::Misfit;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -71,7 +72,7 @@ pub(super) struct Input {
 
 impl Input {
     /// Gives rows the values that the target gets.
-    pub(super) fn convert(&self, session: &Session, rows: &mut [TargetRow]) {
+    pub(super) fn convert(&self, session: &Session, rows: &mut [TargetRow]) -> Result<()> {
         // A chosen key takes the place of `_key`.
         for row in rows.iter_mut() {
             row.truncate(self.layout.columns.len());
@@ -81,6 +82,15 @@ impl Input {
                 progress.rounding.get_or_insert(warning);
             });
         }
+
+        for (position, column) in self.layout.columns.iter().enumerate() {
+            let Some(shape) = &column.shape else { continue };
+            for row in rows.iter_mut() {
+                let shaped = shape.convert(&row[position]);
+                row[position] = shaped.map_err(|it| shape_error(&it.within(&column.name)))?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the columns of the original that its rows lack, so that the target must compute them.
@@ -301,6 +311,14 @@ impl Inputs {
                 return Err(denial("the manifest names a view of another service"));
             }
             Origin::View {
+                awaits_shapes: true,
+                ..
+            } => {
+                return Err(Error::retriable(
+                    "the schema registry has not told the types of its columns",
+                ));
+            }
+            Origin::View {
                 log,
                 layout,
                 columns,
@@ -322,6 +340,7 @@ impl Inputs {
             column_type: column.type_name.into(),
             modifier: column.modifier,
             missing_value: column.missing_value,
+            shape: None,
         });
         let mut layout = TableLayout {
             name: self.name_in_target(relation),
@@ -332,6 +351,12 @@ impl Inputs {
             key: format.key(),
             former_names: self.former_names_in_target(relation),
         };
+        if let Origin::View { shapes, .. } = &relation.origin {
+            for (position, column) in layout.columns.iter_mut().enumerate() {
+                column.shape = shapes.get(&position).cloned();
+            }
+        }
+
         let chosen_key = self.choose_key(&mut layout, generation)?;
         let state = self.known_state(relation);
         let collations = state.zip(self.directory_of(relation));
@@ -449,6 +474,15 @@ impl Inputs {
         self.journals.insert(journal.clone(), directory);
         self.fresh.insert(journal.clone());
         Ok(())
+    }
+}
+
+/// A member of a new version of the schema reaches the manifest a few seconds after its first row.
+fn shape_error(misfit: &Misfit) -> Error {
+    if misfit.is_undeclared() {
+        Error::retriable(misfit.to_string())
+    } else {
+        Error::new(misfit.to_string())
     }
 }
 

@@ -74,7 +74,10 @@ impl RecordFormat {
                     column.name
                 )));
             }
-            let schema = Arc::new(types.schema(column));
+            let schema = Arc::new(match &column.shape {
+                Some(shape) => types.shaped_schema(shape)?,
+                None => types.schema(column),
+            });
             fields = fields.field(&column.name, Arc::clone(&schema));
             columns.push((column.kind(), schema));
         }
@@ -146,7 +149,11 @@ impl RecordFormat {
 
     fn value(&mut self, position: usize, value: &sql_values::Value) -> Result<Value> {
         let (kind, schema) = &self.columns[position];
-        let name = &self.layout.columns[position].name;
+        let column = &self.layout.columns[position];
+        let name = &column.name;
+        if let Some(shape) = &column.shape {
+            return self.types.shaped_value(name, value, shape, schema);
+        }
         if self.types.cuts(value) {
             self.cut_column.get_or_insert_with(|| name.clone());
         }

@@ -159,16 +159,18 @@ impl Type {
         }
     }
 
-    /// Takes the aliases of the columns from a name mapping.
-    pub(super) fn map_names(&mut self, mapping: &Json) {
-        let columns = match self {
-            Self::Struct(columns) => &mut columns[..],
+    pub(crate) fn children_mut(&mut self) -> &mut [Column] {
+        match self {
+            Self::Struct(columns) => columns,
             Self::List(parts) => &mut parts[..],
             Self::Map(parts) => &mut parts[..],
-            _ => return,
-        };
+            _ => &mut [],
+        }
+    }
 
-        for column in columns {
+    /// Takes the aliases of the columns from a name mapping.
+    pub(super) fn map_names(&mut self, mapping: &Json) {
+        for column in self.children_mut() {
             if let Some(field) = items(mapping)
                 .iter()
                 .find(|field| field["field-id"] == column.id)

@@ -1,6 +1,6 @@
 //! Pure: the schema and the values that a table gets for columns with PostgreSQL's types.
 
-use super::state::State;
+use super::{nested, state::State};
 use crate::{
     rows::column_types::NamedTypes,
     spec::column::{Column, MAX_PRECISION, Type},
@@ -38,6 +38,7 @@ impl Fields {
             let kind = named
                 .get(&column.name)
                 .cloned()
+                .or_else(|| column.shape.as_ref().map(nested::type_of))
                 .unwrap_or_else(|| type_of(column.kind(), column, is_key));
 
             let is_same = |old: &TargetColumn| {
@@ -58,14 +59,7 @@ impl Fields {
                 .find(|it| Some(&it.id) == field_id && can_become(&it.kind, &kind));
 
             keeps_rows &= field.is_some() || (field_id.is_none() && column.missing_value.is_none());
-            let mut field = match field {
-                Some(old) if kind.is_primitive() => Column {
-                    kind,
-                    ..old.clone()
-                },
-                Some(old) => old.clone(),
-                None => new_field(kind, &mut last_id),
-            };
+            let mut field = evolve(field, Column::new(0, "", false, kind), &mut last_id);
             field.name.clone_from(&column.name);
             field.is_required = is_key;
             columns.push(field);
@@ -99,7 +93,7 @@ pub(crate) fn decimal_support(named: &NamedTypes) -> DecimalSupport {
     }
 }
 
-fn type_of(kind: SqlType, column: &TargetColumn, is_key: bool) -> Type {
+pub(super) fn type_of(kind: SqlType, column: &TargetColumn, is_key: bool) -> Type {
     match kind {
         // Iceberg's identifier fields cannot have these types.
         SqlType::Float4 | SqlType::Float8 | SqlType::Array(_) if is_key => Type::String,
@@ -137,19 +131,34 @@ fn can_become(old: &Type, new: &Type) -> bool {
             },
             Type::Decimal { precision, scale },
         ) => scale == old_scale && precision >= old_precision,
-        (Type::List(old), Type::List(new)) => old[0].kind == new[0].kind,
+        (Type::List(_), Type::List(_))
+        | (Type::Map(_), Type::Map(_))
+        | (Type::Struct(_), Type::Struct(_)) => old.children().iter().all(|part| {
+            let successor = new.children().iter().find(|it| it.name == part.name);
+            successor.is_some_and(|it| can_become(&part.kind, &it.kind))
+        }),
         _ => old == new,
     }
 }
 
-fn new_field(mut kind: Type, last_id: &mut i32) -> Column {
-    *last_id += 1;
-    let id = *last_id;
-    if let Type::List(element) = &mut kind {
+/// Gives a field and its parts the ids that they have in the `old` one, or else new ids.
+fn evolve(old: Option<&Column>, mut new: Column, last_id: &mut i32) -> Column {
+    if let Some(old) = old {
+        new = Column {
+            kind: new.kind,
+            ..old.clone()
+        };
+    } else {
         *last_id += 1;
-        element[0].id = *last_id;
+        new.id = *last_id;
     }
-    Column::new(id, "", false, kind)
+
+    let old_parts = old.map(|it| it.kind.children()).unwrap_or_default();
+    for part in new.kind.children_mut() {
+        let earlier = old_parts.iter().find(|it| it.name == part.name);
+        *part = evolve(earlier, part.clone(), last_id);
+    }
+    new
 }
 
 /// Returns `None` if the field cannot hold the value exactly.

@@ -2,6 +2,7 @@
 
 use super::{
     columns::{self, Fields},
+    nested,
     state::{PROPERTY, State},
 };
 use crate::{
@@ -20,7 +21,7 @@ use crate::{
 };
 use connect_api::{
     Error, Result,
-    table_sink::{RowOperation, TableLayout, TargetRow, option_for},
+    table_sink::{RowOperation, TableLayout, TargetColumn, TargetRow, option_for},
 };
 use schema::data::Value;
 use sql_values::Zone;
@@ -189,8 +190,9 @@ impl TableCopy {
             let cells = values.iter().zip(&self.layout.columns).zip(fields);
             page.push(
                 cells
-                    .map(|((value, column), field)| {
-                        columns::to_sql(value, column.kind(), &field.kind, &utc)
+                    .map(|((value, column), field)| match &column.shape {
+                        Some(shape) => nested::to_sql(value, shape, &field.kind, &utc),
+                        None => columns::to_sql(value, column.kind(), &field.kind, &utc),
                     })
                     .collect(),
             );
@@ -213,8 +215,11 @@ impl TableCopy {
         let fields = self.fields.schema.children();
         let mut values = Vec::with_capacity(row.len());
         for ((value, column), field) in row.iter().zip(&self.layout.columns).zip(fields) {
-            let converted = columns::from_sql(value, column.kind(), &field.kind, utc);
-            values.push(converted.ok_or_else(|| misfit(value, column.kind(), field))?);
+            let converted = match &column.shape {
+                Some(shape) => nested::from_sql(value, shape, &field.kind, utc),
+                None => columns::from_sql(value, column.kind(), &field.kind, utc),
+            };
+            values.push(converted.ok_or_else(|| misfit(value, column, field))?);
         }
         Ok(values)
     }
@@ -304,8 +309,12 @@ impl TableCopy {
     }
 }
 
-fn misfit(value: &sql_values::Value, kind: sql_values::Type, field: &Column) -> Error {
-    let text = value.to_text(kind, &Zone::utc());
+fn misfit(value: &sql_values::Value, column: &TargetColumn, field: &Column) -> Error {
+    let kind = column.kind();
+    let text = match &column.shape {
+        Some(shape) => shape.json(value),
+        None => value.to_text(kind, &Zone::utc()),
+    };
     let as_string = format!("\"iceberg.tables.column-types\" = '{}=string'", field.name);
     let option = option_for(kind, value)
         .filter(|_| !field.is_required)

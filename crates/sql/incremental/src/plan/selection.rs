@@ -54,11 +54,12 @@ impl ViewPlan {
         true
     }
 
-    /// Returns the index of the source that has all values of a column of its events, and the
+    /// Returns the index of the source that has all values of a column of its result, and the
     /// index of that column in the source's table.
     pub fn source_column(&self, column: usize) -> Option<(usize, usize)> {
         let steps = &self.0.layout.steps;
-        let emitted = steps.iter().find(|it| it.kind == StepKind::Emit)?.inputs[0];
+        let is_output = |kind: &StepKind| matches!(kind, StepKind::Emit | StepKind::Publish);
+        let emitted = steps.iter().find(|it| is_output(&it.kind))?.inputs[0];
         self.source_column_at(emitted, usize::from(self.has_origin(emitted)) + column)
     }
 

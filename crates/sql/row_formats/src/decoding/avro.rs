@@ -4,10 +4,7 @@
 //! their digits.
 pub(super) mod promotion;
 
-use super::{
-    decimals::decimal,
-    values::{DAY_MICROS, DAYS, is_in_capitals, misfit},
-};
+use super::values::{DAY_MICROS, DAYS, is_in_capitals, misfit};
 use crate::source::reader_schema::{ReaderContent, ReaderField, with_structs};
 use promotion::{Expected, Promotion};
 use query::{Container, Json, JsonBuilder, Result, Type, Value, Zone};
@@ -16,6 +13,7 @@ use schema::{
     data::{Decimal, Fields, Kind, Logical, Schema, Value as Datum, names},
     json::{Dialect, Writer},
 };
+use sql_values::data::messages::decimal;
 use std::sync::Arc;
 
 const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";

@@ -1,42 +1,7 @@
 //! Pure: reads the nested messages of Protobuf, which come in its standard JSON mapping.
-use super::decimals::decimal;
 use crate::source::reader_schema::{ReaderContent, ReaderField, short_name};
-use base64::{Engine, prelude::BASE64_STANDARD};
-use query::{JsonKind, Type};
-use schema::{
-    json::Json,
-    protobuf::{FieldType, MessageType},
-};
-
-/// Returns PostgreSQL's text of a message that Confluent's serializers write for a decimal, a
-/// date or a time.
-pub(super) fn message_text(message: &Json<'_>, kind: Type) -> Option<String> {
-    let number = |name: &str| match message.get(name)? {
-        Json::Number(digits) => digits.parse::<i32>().ok(),
-        _ => None,
-    };
-
-    Some(match (kind, message.get("value")) {
-        (Type::Numeric, Some(Json::String(unscaled))) => {
-            let bytes = BASE64_STANDARD.decode(&**unscaled).ok()?;
-            decimal(&bytes, number("scale")?)?.to_plain_string()
-        }
-        (Type::Date, _) => format!(
-            "{:04}-{:02}-{:02}",
-            number("year")?,
-            number("month")?,
-            number("day")?
-        ),
-        (Type::Time, _) => format!(
-            "{:02}:{:02}:{:02}.{:09}",
-            number("hours")?,
-            number("minutes")?,
-            number("seconds")?,
-            number("nanos")?
-        ),
-        _ => return None,
-    })
-}
+use query::JsonKind;
+use schema::protobuf::{FieldType, MessageType};
 
 /// Returns the number by which other versions of a message know a field. The messages that sinks
 /// and converters generate only count their fields, so a number may mean another field later.

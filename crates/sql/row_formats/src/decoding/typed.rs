@@ -4,7 +4,6 @@
 //! or else nothing. So only a column of a foreign type, or an error, needs that text.
 use super::{
     avro::{Shape, integer_of},
-    decimals::MAX_DECIMAL_SIZE,
     values::epoch_micros,
 };
 use crate::source::TimestampUnit;
@@ -14,7 +13,7 @@ use schema::{
     data::{Decimal, Value as Datum},
     infer::UNDECLARED_SCALE,
 };
-use sql_values::data::numeric::trim;
+use sql_values::data::{messages::MAX_DECIMAL_SIZE, numeric::trim};
 
 #[inline]
 pub(super) fn convert(

@@ -1,9 +1,9 @@
 //! Pure: turns JSON into the value of a column. It guesses no unit and no scale.
-use super::protobuf::message_text;
 use crate::source::TimestampUnit;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use query::{Error, Result, SqlState, Type, Value, Zone};
 use schema::{infer::without_padding, json::Json};
+use sql_values::data::messages::message_text;
 use std::{fmt::Display, ops::RangeInclusive};
 
 /// What Debezium sends for a long value that has not changed: as text, in base64, and as a UUID.

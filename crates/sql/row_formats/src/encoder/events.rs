@@ -6,11 +6,12 @@ use super::{
 };
 use query::{Column, Value};
 use schema::registry::Format;
+use sql_values::shape::Shapes;
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering::Relaxed},
 };
-use table::events::{EventWriter, Shapes};
+use table::events::EventWriter;
 
 #[derive(Debug)]
 pub(super) struct EventEncoder {

@@ -15,8 +15,8 @@ use schema::{
     protobuf::{FieldType, MessageType},
     registry::{Format, Registry, Version},
 };
+use sql_values::shape::{Member, Shape};
 use std::sync::Arc;
-use table::events::{Member, Shape};
 
 /// Each event carries its shapes, so what lies beyond these limits stays JSON.
 const MAX_MEMBERS: usize = 1000;
@@ -131,10 +131,9 @@ impl Outline {
             // Debezium's struct for a decimal is a number of any scale.
             Kind::Struct(_) if converted_type(schema).is_some() => DOCUMENT,
             Kind::Struct(fields) if self.admits(fields.len()) => {
-                let members = fields.iter().map(|field| Member {
-                    name: field.name.to_string(),
-                    key: field.name.to_string(),
-                    shape: self.of_avro(&field.schema, depth + 1),
+                let members = fields.iter().map(|field| {
+                    let shape = self.of_avro(&field.schema, depth + 1);
+                    Member::new(&field.name, &field.name, shape)
                 });
                 Shape::Struct {
                     members: members.collect(),
@@ -191,10 +190,9 @@ impl Outline {
             return DOCUMENT;
         }
 
-        let members = message.fields().map(|field| Member {
-            name: field.name().to_owned(),
-            key: field.json_name().to_owned(),
-            shape: self.of_protobuf_field(field, schema, depth + 1),
+        let members = message.fields().map(|field| {
+            let shape = self.of_protobuf_field(field, schema, depth + 1);
+            Member::new(field.name(), field.json_name(), shape)
         });
         Shape::Struct {
             members: members.collect(),
@@ -274,7 +272,7 @@ pub(super) fn widen(shape: &mut Shape, other: Shape) {
     match (shape, other) {
         (Shape::Struct { members }, Shape::Struct { members: others }) => {
             for other in others {
-                match members.iter().position(|it| it.key == other.key) {
+                match members.iter().position(|it| it.key() == other.key()) {
                     Some(position) => widen(&mut members[position].shape, other.shape),
                     None => members.push(other),
                 }

@@ -87,8 +87,9 @@ pub struct Sink {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SinkDefaults {
-    /// Whether times keep their microseconds in documents, and `time` its type in Parquet.
-    pub has_exact_times: bool,
+    /// Whether times keep their microseconds in documents, `time` keeps its type in Parquet, and the
+    /// tables in a lake get the types that the schemas of their topics declare.
+    pub has_exact_types: bool,
     /// Whether a table stops if its copy would lack a generated column of the original.
     pub refuses_missing_columns: bool,
 }
@@ -164,7 +165,7 @@ impl Sink {
             decimals: options.take(&DECIMALS)?,
             zero_dates: options.take(&ZERO_DATES)?,
             defaults: SinkDefaults {
-                has_exact_times: false,
+                has_exact_types: false,
                 refuses_missing_columns: true,
             },
             connector_settings: options.finish(&statement)?,
@@ -212,7 +213,7 @@ impl Sink {
     /// Refuses an input whose columns do not fit the options or the target.
     pub fn check_columns(&self, columns: &[Column]) -> Result<()> {
         let kind = self.target.kind();
-        if self.defaults.has_exact_times && kind.has_only_milliseconds() {
+        if self.defaults.has_exact_types && kind.has_only_milliseconds() {
             columns.iter().try_for_each(require_milliseconds)?;
         }
         kind.check_columns(columns)
@@ -298,6 +299,11 @@ impl Sink {
     /// Whether a column of decimals has one scale in the target.
     pub fn is_columnar(&self) -> bool {
         self.target.kind().is_columnar()
+    }
+
+    /// Whether its target has types for nested values.
+    pub fn is_lake(&self) -> bool {
+        self.is_columnar() && !matches!(self.target, Target::Snowflake(_))
     }
 
     /// Returns how long an event can wait for its commit. A lake and a folder collect them.

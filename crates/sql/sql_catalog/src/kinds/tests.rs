@@ -121,7 +121,7 @@ fn an_earlier_sink_of_documents_keeps_its_settings_in_a_file() {
     let mut stored = written.settings();
     stored.remove(connect_api::table_sink::REFUSES_MISSING_COLUMNS);
     let earlier = converted("mongodb", &stored);
-    written.defaults.has_exact_times = true;
+    written.defaults.has_exact_types = true;
 
     assert_eq!(earlier.settings(), stored);
     assert!(written.has_options_of(&earlier));

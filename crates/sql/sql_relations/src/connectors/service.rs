@@ -1,6 +1,7 @@
 //! Brings the manifests of sinks and the connectors in line with the catalog. Every server does.
 use super::{
     connect::{ConnectorClient, Presence, TargetState},
+    lake_types::{LakeTypes, takes_shapes},
     source_state::{EventWarnings, SourceTables},
 };
 use crate::{relations::tables::journals::StoredTables, views::run::service::MaterializedViews};
@@ -61,6 +62,7 @@ pub struct Published {
     /// Without their offsets.
     sinks: BTreeMap<String, Manifest>,
     flushed: FlushedTopics,
+    lake_types: LakeTypes,
 }
 
 /// What a server remembers from one look at Connect to the next.
@@ -102,14 +104,21 @@ impl ManagedConnectors {
         Box::pin(async move {
             let mut published = self.published.lock().await;
             let engine = self.engine.current();
+            let lake_types = &mut published.lake_types;
+            Box::pin(lake_types.refresh(&self.environment, engine.objects())).await;
+
             let mut wanted = BTreeMap::new();
             for sink in engine.objects().sinks().filter(|it| it.delivers_tables()) {
                 let views = engine.objects().delivered_by(&sink.role);
                 let grants = views.values().filter_map(|view| grant_on(view)).collect();
                 let notices = self.notices(engine.objects(), &views);
-                let relations = views
-                    .into_iter()
-                    .filter_map(|(name, view)| self.relation(name, view, engine.objects()));
+                let relations = views.into_iter().filter_map(|(name, view)| {
+                    let mut relation = self.relation(name, view, engine.objects())?;
+                    if let Some(definition) = view.definition().filter(|_| takes_shapes(sink)) {
+                        lake_types.declare(definition, &mut relation.origin);
+                    }
+                    Some(relation)
+                });
                 wanted.insert(
                     sink.id_text(),
                     Manifest {
@@ -225,6 +234,8 @@ impl ManagedConnectors {
                     layout: definition.layout,
                     columns: columns.collect(),
                     quotients: quotient_columns(definition, objects),
+                    shapes: <_>::default(),
+                    awaits_shapes: false,
                 }
             }
             RelationKind::Table(table) => Origin::Table {

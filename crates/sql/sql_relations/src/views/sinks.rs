@@ -2,7 +2,7 @@
 pub(super) mod admission;
 pub(super) mod connector_feed;
 pub(super) mod delivery;
-mod lake_columns;
+pub(crate) mod lake_columns;
 pub mod open_rejections;
 pub(super) mod passed_schemas;
 pub(super) mod rejection_ledger;

@@ -29,7 +29,7 @@ impl DerivedSettings {
 
     /// Lets the connector get documents. `exact_values` are its [`VALUES`] unless it cuts times.
     pub(super) fn fix_documents(&mut self, sink: &Sink, exact_values: &str) {
-        let is_exact = sink.defaults.has_exact_times;
+        let is_exact = sink.defaults.has_exact_types;
         self.fix_records("documents", if is_exact { exact_values } else { "bson" });
     }
 

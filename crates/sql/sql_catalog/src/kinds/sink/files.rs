@@ -107,7 +107,7 @@ impl TargetKind for Files {
                 ("JsonFormat", "json")
             }
             FileFormat::Csv => ("CsvFormat", "json"),
-            FileFormat::Parquet if sink.defaults.has_exact_times => ("ParquetFormat", "parquet"),
+            FileFormat::Parquet if sink.defaults.has_exact_types => ("ParquetFormat", "parquet"),
             FileFormat::Parquet => ("ParquetFormat", "columnar"),
         };
         settings.fix("format.class", format);

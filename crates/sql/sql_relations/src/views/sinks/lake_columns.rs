@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// Its decimals have one scale too, but it takes a document as text.
 const SNOWFLAKE: &str = "snowflake";
 
-/// Returns the field from which each of them comes unchanged, by the position of the column.
+/// Returns the [`unchanged_fields`] of a sink of events, if its target takes their types.
 pub(super) fn source_fields(
     view: &Definition,
     output: &SinkOutput,
@@ -25,12 +25,20 @@ pub(super) fn source_fields(
         return BTreeMap::new();
     }
 
+    unchanged_fields(view, objects)
+}
+
+/// Returns the fields from which columns of a view come unchanged, by the positions of those columns.
+pub(crate) fn unchanged_fields(
+    view: &Definition,
+    objects: &Objects,
+) -> BTreeMap<usize, SourceField> {
     (0..view.plan.columns().len())
-        .filter_map(|position| Some((position, source_field(view, position)?)))
+        .filter_map(|position| Some((position, source_field(view, position, objects)?)))
         .collect()
 }
 
-fn source_field(view: &Definition, position: usize) -> Option<SourceField> {
+fn source_field(view: &Definition, position: usize, objects: &Objects) -> Option<SourceField> {
     let (source, column) = view.plan.source_column(position)?;
     match view.sources.get(source)? {
         ViewSource::Topic(topic) => SourceField::of(topic, column),
@@ -38,6 +46,16 @@ fn source_field(view: &Definition, position: usize) -> Option<SourceField> {
             Place::Field(index) => SourceField::of(&topic.fields, *index),
             _ => None,
         },
-        ViewSource::Records(_) | ViewSource::Table(_) | ViewSource::View { .. } => None,
+        ViewSource::View { topic, .. } => {
+            let below = objects.writers_of(topic).find_map(|it| it.definition())?;
+            let name = &view.plan.sources()[source].table.columns.get(column)?.name;
+            let position = below
+                .plan
+                .columns()
+                .iter()
+                .position(|it| it.name == *name)?;
+            source_field(below, position, objects)
+        }
+        ViewSource::Records(_) | ViewSource::Table(_) => None,
     }
 }

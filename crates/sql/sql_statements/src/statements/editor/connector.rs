@@ -218,7 +218,7 @@ impl Editor<'_> {
         Ok(())
     }
 
-    /// A sink that continues an `earlier` one writes as that has done. Any other gets exact times once
+    /// A sink that continues an `earlier` one writes as that has done. Any other gets exact types once
     /// the upgrade is confirmed, because release 0.5.0 would write other types after a rollback.
     pub(super) fn choose_defaults(
         &self,
@@ -237,8 +237,8 @@ impl Editor<'_> {
         let check = client
             .service
             .commands
-            .check_new_format("a sink with exact times");
-        sink.defaults.has_exact_times = client.control.wait(Box::pin(check))?.is_ok();
+            .check_new_format("a sink with exact types");
+        sink.defaults.has_exact_types = client.control.wait(Box::pin(check))?.is_ok();
         Ok(())
     }
 

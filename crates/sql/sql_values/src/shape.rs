@@ -1,19 +1,23 @@
 //! Pure: what a schema of Avro or Protobuf declares about a column, beyond its type in SQL.
 //!
-//! In an event, the value of a struct is an array with one element for each member. That of a map
+//! On its way to a lake, the value of a struct is an array with one element for each member. That of a map
 //! is an array in which keys and values alternate.
-use serde::{Deserialize, Serialize};
-use sql_values::{
+mod conversion;
+
+pub use conversion::Misfit;
+
+use crate::{
     Type, Value, Zone,
     data::json::{encode, list, quote},
 };
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The shapes of some columns, by their positions.
 pub type Shapes = BTreeMap<usize, Shape>;
 
 /// The type that a value has in a lake. Each can be NULL.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Shape {
     /// A type without parts, other than `numeric`. A `jsonb` is its text.
@@ -43,21 +47,42 @@ pub enum Shape {
 }
 
 /// A field of a struct.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// Its name in the schema, and in the target.
     pub name: String,
-    /// Its key in the source's `jsonb`. Only the writer of events needs it.
-    #[serde(skip)]
-    pub key: String,
+    /// Its key in the source's `jsonb`, if that is not its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
     /// Its type.
     #[serde(rename = "type")]
     pub shape: Shape,
 }
 
+impl Member {
+    /// Returns one that a `jsonb` has under `key`.
+    pub fn new(name: &str, key: &str, shape: Shape) -> Self {
+        Self {
+            name: name.to_owned(),
+            key: (key != name).then(|| key.to_owned()),
+            shape,
+        }
+    }
+
+    /// Returns its key in the source's `jsonb`.
+    pub fn key(&self) -> &str {
+        self.key.as_deref().unwrap_or(&self.name)
+    }
+}
+
 impl Shape {
+    /// Gives a `jsonb`, a `numeric` or an array of those this shape. Nothing is dropped or rounded.
+    pub fn convert(&self, value: &Value) -> Result<Value, Misfit> {
+        conversion::of_column(value, self)
+    }
+
     /// Returns a value of this shape as JSON.
-    pub(super) fn json(&self, value: &Value) -> String {
+    pub fn json(&self, value: &Value) -> String {
         let parts = value.items();
         match self {
             _ if value.is_null() => "null".to_owned(),

@@ -1,17 +1,19 @@
-//! Pure: gives a value the form that its shape has in an event.
+//! Pure: gives a value the form that its shape has on the way to a lake.
+use super::{Member, Shape};
 use crate::{
-    decoding::values::{Conventions, value_of},
-    source::RecordFormat,
+    Json, Type, Value, Zone,
+    data::{
+        json::{JsonKind, JsonView},
+        messages::message_text,
+    },
 };
-use query::{Json, JsonKind, JsonView, Type, Value};
-use schema::data::Decimal;
-use table::events::{Member, Shape};
+use base64::{Engine, prelude::BASE64_STANDARD};
+use schema::{data::Decimal, infer::without_padding};
 
 /// A value that its shape cannot hold.
 #[derive(Debug, thiserror::Error)]
 #[error("{place} {problem}; to deliver the column as it is, cast it to text")]
-pub(super) struct Misfit {
-    /// The names from the column down to the value, with dots between them.
+pub struct Misfit {
     place: String,
     problem: Problem,
 }
@@ -31,12 +33,19 @@ enum Problem {
 }
 
 impl Misfit {
-    pub(super) fn place(&self) -> &str {
+    /// Whether it has a member that a later version of the schema may declare.
+    pub fn is_undeclared(&self) -> bool {
+        matches!(self.problem, Problem::Undeclared)
+    }
+
+    /// Returns the names from the column down to the value, with dots between them.
+    pub fn place(&self) -> &str {
         &self.place
     }
 
     /// Says that the value is in a column or a member with this name.
-    pub(super) fn within(mut self, name: &str) -> Self {
+    #[must_use]
+    pub fn within(mut self, name: &str) -> Self {
         self.place = if self.place.is_empty() {
             name.to_owned()
         } else {
@@ -55,33 +64,28 @@ impl From<Problem> for Misfit {
     }
 }
 
-/// Converts a `jsonb`, a `numeric` or an array of those. `format` is that of its source.
-pub(super) fn of_column(
-    value: &Value,
-    shape: &Shape,
-    format: RecordFormat,
-) -> Result<Value, Misfit> {
+/// Converts a `jsonb`, a `numeric` or an array of those.
+pub(super) fn of_column(value: &Value, shape: &Shape) -> Result<Value, Misfit> {
     match (value, shape) {
-        (Value::Jsonb(json), _) => of_json(json, shape, format),
+        (Value::Jsonb(json), _) => of_json(json, shape),
         (Value::Numeric(number), &Shape::Decimal { precision, scale }) => {
             with_digits(number, precision, scale)
         }
         (Value::Array(elements), Shape::List { items }) => {
-            let converted = elements.iter().map(|it| of_column(it, items, format));
+            let converted = elements.iter().map(|it| of_column(it, items));
             converted.collect::<Result<_, _>>().map(Value::Array)
         }
         _ => Ok(value.clone()),
     }
 }
 
-fn of_json(json: &Json, shape: &Shape, format: RecordFormat) -> Result<Value, Misfit> {
+fn of_json(json: &Json, shape: &Shape) -> Result<Value, Misfit> {
     match (json.kind(), shape) {
         (JsonKind::Null, _) => Ok(Value::Null),
         (JsonKind::Object, Shape::Struct { members }) => {
             let mut values = vec![Value::Null; members.len()];
             for (key, part) in json.entries() {
-                place_member(key, &part, members, &mut values, format)
-                    .map_err(|it| it.within(key))?;
+                place_member(key, &part, members, &mut values).map_err(|it| it.within(key))?;
             }
             Ok(Value::array(values))
         }
@@ -89,20 +93,18 @@ fn of_json(json: &Json, shape: &Shape, format: RecordFormat) -> Result<Value, Mi
             let mut parts = Vec::with_capacity(2 * json.member_count());
             for (key, part) in json.entries() {
                 parts.push(Value::text(key));
-                parts.push(of_json(&part, values, format)?);
+                parts.push(of_json(&part, values)?);
             }
             Ok(Value::array(parts))
         }
         (JsonKind::Array, Shape::List { items }) => {
-            let converted = json.items().map(|it| of_json(&it, items, format));
+            let converted = json.items().map(|it| of_json(&it, items));
             converted.collect::<Result<_, _>>().map(Value::Array)
         }
-        (_, &Shape::Decimal { precision, scale }) => with_digits(
-            &scalar(json, Type::Numeric, format)?.as_decimal(),
-            precision,
-            scale,
-        ),
-        (_, &Shape::Scalar(kind)) => scalar(json, kind, format),
+        (_, &Shape::Decimal { precision, scale }) => {
+            with_digits(&scalar(json, Type::Numeric)?.as_decimal(), precision, scale)
+        }
+        (_, &Shape::Scalar(kind)) => scalar(json, kind),
         _ => Err(other_type(json)),
     }
 }
@@ -112,10 +114,9 @@ fn place_member(
     json: &Json,
     members: &[Member],
     values: &mut [Value],
-    format: RecordFormat,
 ) -> Result<(), Misfit> {
-    match members.iter().position(|it| it.key == key) {
-        Some(position) => values[position] = of_json(json, &members[position].shape, format)?,
+    match members.iter().position(|it| it.key() == key) {
+        Some(position) => values[position] = of_json(json, &members[position].shape)?,
         None if json.is_null() => {}
         None => return Err(Problem::Undeclared.into()),
     }
@@ -123,7 +124,7 @@ fn place_member(
 }
 
 /// Gives what a source's column of this type would have.
-fn scalar(json: &Json, kind: Type, format: RecordFormat) -> Result<Value, Misfit> {
+fn scalar(json: &Json, kind: Type) -> Result<Value, Misfit> {
     Ok(match (json.view(), kind) {
         (_, Type::Jsonb) => json.to_string().into(),
         (JsonView::String(text), Type::Text) => Value::text(text),
@@ -138,7 +139,7 @@ fn scalar(json: &Json, kind: Type, format: RecordFormat) -> Result<Value, Misfit
         (JsonView::Number(number), Type::Int8) if let Some(whole) = whole(&number.decimal()) => {
             Value::Int(whole)
         }
-        _ => by_text(json, kind, format).ok_or_else(|| other_type(json))?,
+        _ => by_text(json, kind).ok_or_else(|| other_type(json))?,
     })
 }
 
@@ -148,15 +149,24 @@ fn whole<T: TryFrom<i128>>(number: &Decimal) -> Option<T> {
 }
 
 /// Reads times, bytes, and the messages and strings in which Protobuf has numbers.
-fn by_text(json: &Json, kind: Type, format: RecordFormat) -> Option<Value> {
-    let conventions = if format == RecordFormat::Protobuf {
-        Conventions::Protobuf
-    } else {
-        Conventions::Plain
-    };
-
-    let text = json.to_string();
-    value_of(&schema::json::Json::parse(&text).ok()?, kind, conventions).ok()
+fn by_text(json: &Json, kind: Type) -> Option<Value> {
+    let parse = |text: &str| Value::parse(text, kind, &Zone::utc()).ok();
+    match json.view() {
+        JsonView::String(text) if kind == Type::Bytea && !text.starts_with("\\x") => {
+            Some(Value::Bytes(BASE64_STANDARD.decode(text).ok()?.into()))
+        }
+        JsonView::String(text) => parse(text),
+        // Such a time has no unit.
+        JsonView::Number(_) if matches!(kind.category(), 'D' | 'T') => None,
+        _ => {
+            let text = json.to_string();
+            let message = schema::json::Json::parse(&text).ok()?;
+            match message_text(&message, kind) {
+                Some(value) => parse(without_padding(&value)),
+                None => parse(&text),
+            }
+        }
+    }
 }
 
 fn with_digits(number: &Decimal, precision: i32, scale: i32) -> Result<Value, Misfit> {
@@ -173,59 +183,4 @@ fn with_digits(number: &Decimal, precision: i32, scale: i32) -> Result<Value, Mi
 
 fn other_type(json: &Json) -> Misfit {
     Problem::OtherType(json.to_string()).into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn convert(json: &str) -> Result<Value, Misfit> {
-        let member = |name: &str, shape| Member {
-            name: name.to_owned(),
-            key: name.to_owned(),
-            shape,
-        };
-        let price = Shape::Decimal {
-            precision: 4,
-            scale: 2,
-        };
-        let members = vec![
-            member("price", price),
-            member("count", Shape::Scalar(Type::Int8)),
-        ];
-        let items = Box::new(Shape::Struct { members });
-
-        let document = Value::Jsonb(Json::parse(json).unwrap());
-        of_column(&document, &Shape::List { items }, RecordFormat::Protobuf)
-    }
-
-    #[test]
-    fn members_are_in_the_order_of_their_schema() {
-        let price = Value::numeric(Decimal::new(150, 2));
-        let expected = vec![
-            Value::array(vec![price, Value::Int(7)]),
-            Value::array(vec![Value::Null, Value::Null]),
-        ];
-        let found = convert(r#"[{"count": "7", "price": 1.5}, {"gone": null}]"#);
-        assert_eq!(found.unwrap(), Value::array(expected));
-    }
-
-    #[test]
-    fn nothing_is_dropped_or_rounded() {
-        for (json, expected) in [
-            (r#"[{"new": 1}]"#, "new is in no version"),
-            (
-                r#"[{"price": 1.555}]"#,
-                "price is 1.555, which does not fit",
-            ),
-            (r#"[{"price": 100}]"#, "price is 100, which does not fit"),
-            (
-                r#"[{"count": 1.5}]"#,
-                "count is 1.5, which does not have the type",
-            ),
-        ] {
-            let message = convert(json).unwrap_err().to_string();
-            assert!(message.starts_with(expected), "{message}");
-        }
-    }
 }
