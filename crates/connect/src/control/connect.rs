@@ -38,6 +38,7 @@ use crate::{
 };
 use client::{ByteCount, admin::DescribeClusterOptions};
 use connect_api::secrets::{self, Secrets};
+use host::memory::{Part, Pool};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{mpsc, watch},
@@ -96,9 +97,8 @@ impl Connect {
         // A SQL server in this process shares the limits, so a default must not replace its
         // setting.
         let given = |key: &str| {
-            settings
-                .contains_key(key)
-                .then(|| config.int(key).unsigned_abs())
+            let value = config.optional_int(key).map(i64::unsigned_abs);
+            value.filter(|_| settings.contains_key(key))
         };
         wasm::FUEL.set(given("mainstem.wasm.fuel"));
         wasm::INSTANCE_MEMORY.set(given("mainstem.wasm.instance.memory.bytes"));
@@ -119,8 +119,8 @@ impl Connect {
             Some(link) => link.offsets.clone(),
             None => Arc::new(FileOffsets::open(path)?),
         };
-        let memory =
-            ByteCount(u64::try_from(config.int("connect.memory.bytes")).unwrap_or_default());
+        let default_memory = Pool::process().budget().of(Part::Connect) as u64;
+        let memory = ByteCount(given("connect.memory.bytes").unwrap_or(default_memory));
         let shared = Arc::new(WorkerContext {
             defaults: validation::defaults(&catalogue, &config),
             authorizer: Authorizer::new(

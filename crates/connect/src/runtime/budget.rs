@@ -1,6 +1,7 @@
 //! One limit for the memory of all records that are under way in a worker.
 
 use client::ByteCount;
+use host::memory::{Part, Pool};
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering::SeqCst},
@@ -32,11 +33,16 @@ pub(crate) struct Permit {
 
 impl Budget {
     pub(crate) fn new(limit: ByteCount) -> Self {
-        Self(Arc::new(Inner {
+        let inner = Arc::new(Inner {
             limit: limit.0.max(MIN_GRANT_BYTES),
             used: AtomicU64::new(0),
             freed: Notify::new(),
-        }))
+        });
+
+        let observed = Arc::downgrade(&inner);
+        let used_bytes = move || Some(observed.upgrade()?.used.load(SeqCst) as usize);
+        Pool::process().observe(Part::Connect, used_bytes);
+        Self(inner)
     }
 
     /// Waits until there is memory, and returns how much a task may read next.

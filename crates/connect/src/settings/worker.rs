@@ -141,10 +141,9 @@ fn standalone() -> ConfigDef {
             "",
             "HTTP methods that the allowed origins may use.",
         ),
-        keys::long(
-            "connect.memory.bytes",
-            268_435_456,
-            "Memory for the records in flight of all tasks together.",
+        Key::new("connect.memory.bytes", Type::Long).optional().doc(
+            "Memory for the records in flight of all tasks together. If it is not set, it follows \
+             the memory of the process.",
         )
         .at_least(1 << 20),
         keys::text(
@@ -195,10 +194,9 @@ fn standalone() -> ConfigDef {
             "Maximum memory of one instance of a module.",
         )
         .at_least(1 << 16),
-        keys::long(
-            "mainstem.wasm.memory.bytes",
-            512 << 20,
-            "Memory budget of all instances in this process.",
+        Key::new("mainstem.wasm.memory.bytes", Type::Long).optional().doc(
+            "Memory budget of all instances in this process. If it is not set, it follows the \
+             memory of the process.",
         )
         .at_least(1 << 16),
         keys::int(

@@ -1,5 +1,9 @@
 //! The limits on fuel and memory, and the account of an instance's memory.
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use host::memory::{Part, Pool};
+use std::sync::{
+    LazyLock,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
 use wasmi::{
     ResourceLimiter,
     errors::{LimiterError, MemoryError},
@@ -10,7 +14,15 @@ pub static FUEL: Limit = Limit::new("mainstem.wasm.fuel", 100_000_000);
 /// The bytes of one instance's memory and tables.
 pub static INSTANCE_MEMORY: Limit = Limit::new("mainstem.wasm.instance.memory.bytes", 64 << 20);
 /// The bytes of all instances.
-pub static MEMORY: Limit = Limit::new("mainstem.wasm.memory.bytes", 512 << 20);
+pub static MEMORY: LazyLock<Limit> = LazyLock::new(|| {
+    let pool = Pool::process();
+    pool.observe(
+        Part::WebAssembly,
+        || Some(USED_BYTES.load(Relaxed) as usize),
+    );
+    let default = pool.budget().of(Part::WebAssembly);
+    Limit::new("mainstem.wasm.memory.bytes", default as u64)
+});
 
 pub(crate) static USED_BYTES: AtomicU64 = AtomicU64::new(0);
 

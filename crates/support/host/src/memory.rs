@@ -22,13 +22,19 @@ use crate::{files::OsFileSystem, machine, process};
 use parking_lot::Mutex;
 use std::{
     fmt,
+    pin::pin,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
+    task::{Context, Poll, Wake},
+    thread::{self, Thread},
     time::{Duration, Instant},
 };
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::coop::unconstrained,
+};
 
 /// The environment variable that lowers the limit, in bytes.
 pub const LIMIT_VARIABLE: &str = "MAINSTEM_MEMORY_LIMIT";
@@ -111,6 +117,19 @@ impl Pool {
         let wanted = permits(bytes.min(self.budget.of(part)));
         let permit = Arc::clone(&account.room).acquire_many_owned(wanted).await;
         Lease::new(self, part, permit.expect("the pool closes no semaphore"))
+    }
+
+    /// The same for a thread that cannot await.
+    pub fn lease_blocking(self: &Arc<Self>, part: Part, bytes: usize) -> Lease {
+        // The runtime of this thread cannot run meanwhile, so it must not ask the future to yield.
+        let mut lease = pin!(unconstrained(self.lease(part, bytes)));
+        let waker = Arc::new(ThreadWaker(thread::current())).into();
+        loop {
+            match lease.as_mut().poll(&mut Context::from_waker(&waker)) {
+                Poll::Ready(lease) => return lease,
+                Poll::Pending => thread::park(),
+            }
+        }
     }
 
     /// Returns a lease if the part has room for all these bytes now.
@@ -202,6 +221,14 @@ impl Lease {
         self.permit.merge(permit);
         true
     }
+
+    /// Gives back what exceeds this size.
+    pub fn shrink_to(&mut self, bytes: usize) {
+        let surplus = self.bytes().saturating_sub(bytes) / PERMIT_BYTES;
+        let held_bytes = &self.pool.account(self.part).held_bytes;
+        held_bytes.fetch_sub(surplus * PERMIT_BYTES, Relaxed);
+        drop(self.permit.split(surplus));
+    }
 }
 
 impl Drop for Lease {
@@ -227,6 +254,14 @@ impl Drop for Waiting<'_> {
     }
 }
 
+struct ThreadWaker(Thread);
+
+impl Wake for ThreadWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
 fn permits(bytes: usize) -> u32 {
     u32::try_from(bytes.div_ceil(PERMIT_BYTES)).unwrap_or(u32::MAX)
 }
@@ -247,10 +282,7 @@ fn process_limit() -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{
-        pin::pin,
-        task::{Context, Waker},
-    };
+    use std::task::Waker;
 
     #[test]
     fn work_beyond_the_budget_runs_alone_and_in_order() {
@@ -279,5 +311,8 @@ mod tests {
         assert!(lease.try_grow_to(2 << 20));
         assert!(!lease.try_grow_to(512 << 20));
         assert_eq!(pool.usage(Part::Views).held_bytes, 2 << 20);
+
+        lease.shrink_to(1 << 20);
+        assert_eq!(pool.usage(Part::Views).held_bytes, 1 << 20);
     }
 }

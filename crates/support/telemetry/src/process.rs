@@ -1,8 +1,11 @@
 //! Metrics of the process, as the kernel reports them, with the usual names of Prometheus' clients.
-//! They exist only on Linux.
+//! They exist only on Linux. Those of the pool of memory exist everywhere.
 
-use crate::Encoder;
-use host::process::{Usage, open_file_limit};
+use crate::{Encoder, Kind};
+use host::{
+    memory::{Part, Pool},
+    process::{Usage, open_file_limit},
+};
 
 /// Writes the metrics of the process. Numbers that cannot be read are left out.
 pub fn collect_process(encoder: &mut Encoder) {
@@ -60,4 +63,37 @@ pub fn collect_process(encoder: &mut Encoder) {
             encoder.gauge(name, help, value);
         }
     }
+
+    collect_pool(encoder, Pool::process());
+}
+
+fn collect_pool(encoder: &mut Encoder, pool: &Pool) {
+    let help = "Memory that the process may use.";
+    encoder.gauge(
+        "mainstem_memory_limit_bytes",
+        help,
+        pool.budget().limit() as u64,
+    );
+
+    let mut by_part = |name, help, value: &dyn Fn(Part) -> usize| {
+        let mut family = encoder.family(name, Kind::Gauge, help);
+        for part in Part::ALL {
+            family.sample(&[("part", part.name())], value(part) as u64);
+        }
+    };
+    by_part(
+        "mainstem_memory_budget_bytes",
+        "What a part gets of that, unless a setting says otherwise.",
+        &|part| pool.budget().of(part),
+    );
+    by_part(
+        "mainstem_memory_held_bytes",
+        "Memory that a part uses or has reserved.",
+        &|part| pool.usage(part).held_bytes,
+    );
+    by_part(
+        "mainstem_memory_waiting",
+        "Statements, requests or steps that wait for the memory of a part.",
+        &|part| pool.usage(part).waiting,
+    );
 }

@@ -330,6 +330,7 @@ struct Services {
 }
 
 fn run_services(variables: Variables, services: Services) -> Result<(), Failure> {
+    host::memory::Pool::declare_no_broker();
     roles::warn(&variables.into_warnings());
     let registry = services
         .registry

@@ -2,6 +2,9 @@
 //! change at run time.
 use crate::context::NodeContext;
 use ::metadata::ConfigResource;
+use base::ByteCount;
+use config::{CleanerConfig, ServerConfig};
+use host::memory::Pool;
 
 /// Returns the value that is set for this broker, or for the cluster, or in the file, or the
 /// default. Without any, it is 0.
@@ -15,7 +18,25 @@ pub(crate) fn number(node: &NodeContext, key: &str) -> u64 {
         .unwrap_or(0)
 }
 
-/// The same for a switch that is off by default.
+/// Returns the size of a buffer. A default is cut to what the process can spare.
+pub(crate) fn buffer_bytes(config: &ServerConfig, key: &str) -> u64 {
+    let bytes = config.number(key).map_or(0, i64::unsigned_abs);
+    if config.properties.contains_key(key) {
+        return bytes;
+    }
+    bytes.min(Pool::process().budget().of_broker_buffer() as u64)
+}
+
+/// Returns the settings of the cleaner, with such a buffer.
+pub(crate) fn of_cleaner(config: &ServerConfig) -> CleanerConfig {
+    let bytes = buffer_bytes(config, "log.cleaner.dedupe.buffer.size");
+    CleanerConfig {
+        log_cleaner_dedupe_buffer_size: ByteCount(bytes),
+        ..config.cleaner.clone()
+    }
+}
+
+/// Like [`number`], for a switch that is off by default.
 pub(crate) fn flag(node: &NodeContext, key: &str) -> bool {
     let image = node.image();
     let is_on = |value: &str| value.trim().eq_ignore_ascii_case("true");

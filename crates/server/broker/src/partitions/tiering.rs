@@ -143,7 +143,10 @@ impl Tiering {
         Self {
             guard,
             controller: ControllerClient::new(node.clone(), voter),
-            cache: cache::Cache::new(live_settings::number(&node, "mainstem.remote.cache.bytes")),
+            cache: cache::Cache::new(live_settings::buffer_bytes(
+                &node.config,
+                "mainstem.remote.cache.bytes",
+            )),
             node,
             store,
             is_private,

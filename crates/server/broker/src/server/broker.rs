@@ -35,6 +35,7 @@ use crate::{
         config_view,
         error::{FatalError, StartError},
         limits::{ClientMemory, ConnectionLimits, Limits, RequestMemory},
+        live_settings,
         part_states::PartStates,
         security::Security,
         tasks,
@@ -63,6 +64,7 @@ use crate::{
 };
 use config::{Listener, MissingFeature, ServerConfig};
 use host::Host;
+use host::memory::{Part, Pool};
 use parking_lot::Mutex;
 use protocol::broker_registration::request::Listener as AdvertisedListener;
 use std::{
@@ -78,10 +80,8 @@ use storage::{LogManager, StorageOptions};
 use tokio::{sync::mpsc, task::JoinHandle};
 use wire::Text;
 
-/// What clients may hold on a small machine, unless the settings say less: one request of the
-/// largest size must fit.
-const MIN_CLIENT_MEMORY: u64 = 256 << 20;
-/// Fetch sessions remember one partition for each so many bytes of that. It takes a tenth of them.
+/// Fetch sessions remember one partition for each so many bytes of the memory for clients. It takes
+/// a tenth of them.
 const MEMORY_PER_SESSION_PARTITION: u64 = 2 << 10;
 
 /// A running broker.
@@ -646,7 +646,7 @@ fn services(
     let controller = Arc::new(ControllerClient::new(node.clone(), source.voter().cloned()));
     let topics = Arc::new(Topics::default());
     let client_memory = config.network.mainstem_client_memory_bytes.map_or_else(
-        || (host::machine::memory(&*host.files) / 4).max(MIN_CLIENT_MEMORY),
+        || Pool::process().budget().of(Part::Broker) as u64,
         |limit| limit.0,
     );
     let slots =
@@ -656,6 +656,10 @@ fn services(
     let producer_ids = Arc::new(ProducerIds::new(node.clone(), controller.clone()));
     let topic_creator = Arc::new(TopicCreator::new(node.clone(), controller.clone()));
     let client_memory = ClientMemory::new(client_memory);
+    let observed = Arc::downgrade(&client_memory);
+    Pool::process().observe(Part::Broker, move || {
+        Some(observed.upgrade()?.used() as usize)
+    });
     let epoch_ends = Arc::new(EpochEnds::new(node.clone(), topics.clone()));
     let persister = Arc::new(Persister::new(
         node.clone(),
@@ -690,7 +694,7 @@ fn services(
         tiering,
         relay,
         cleaning: Arc::new(Cleaning::new(
-            &config.cleaner,
+            &live_settings::of_cleaner(config),
             &host.threads,
             topics.clone(),
         )),

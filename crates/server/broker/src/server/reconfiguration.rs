@@ -41,7 +41,7 @@ impl Reconfigurer {
         self.connection_limits
             .configure(Limits::of(&config, &self.node.listener_names));
         self.node.security.configure(&config);
-        self.cleaning.configure(&config.cleaner);
+        self.cleaning.configure(&live_settings::of_cleaner(&config));
         self.fetchers.configure(&config);
         self.replication.configure(&config);
         self.transactions.set_verification(

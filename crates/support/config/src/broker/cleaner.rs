@@ -11,7 +11,8 @@ config! {
         "log.cleaner.backoff.ms" => log_cleaner_backoff_ms: Duration = Duration::from_secs(15),
             at_least(0), CLUSTER_WIDE;
         /// Memory for the table with the newest offset of each key, for all cleaner threads together. A key takes 16
-        /// bytes. If the new keys of a log do not fit, the log is compacted in several rounds.
+        /// bytes. If the new keys of a log do not fit, the log is compacted in several rounds. If it is not set, it
+        /// is at most 1/32 of the memory of the process.
         "log.cleaner.dedupe.buffer.size" => log_cleaner_dedupe_buffer_size: ByteCount = ByteCount::mib(128),
             CLUSTER_WIDE;
         /// Whether compaction runs. Without it, topics with `cleanup.policy=compact` keep all records, and so does

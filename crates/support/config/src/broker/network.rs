@@ -34,7 +34,7 @@ config! {
             non_empty(), HIGH, PER_BROKER;
         /// Memory for the requests and responses of all clients together. When it runs short, the broker closes the
         /// connections that have been waiting longest. -1 means a quarter of the memory of the machine or its control
-        /// group, and at least 256 MiB.
+        /// group, and at least 144 MiB.
         "mainstem.client.memory.bytes" => mainstem_client_memory_bytes: Option<ByteCount> = None;
         /// Number of new connections that are accepted each second. Others wait.
         /// `listener.name.NAME.max.connection.creation.rate` sets it for one listener.

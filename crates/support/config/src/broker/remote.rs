@@ -70,7 +70,8 @@ known! {
         /// Where tiered topics keep their closed segments: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX` or
         /// `file:///FOLDER`. All brokers need the same store.
         "mainstem.remote.url": STRING, non_empty(), HIGH, ACTED_ON;
-        /// Memory for records and indexes that were read from remote storage.
+        /// Memory for records and indexes that were read from remote storage. If it is not set, it is at most 1/32 of
+        /// the memory of the process.
         "mainstem.remote.cache.bytes": LONG = "268435456", at_least(16_777_216), ACTED_ON;
         /// Longest time for which a leader collects records of topics with `mainstem.replication=bucket` for one object.
         "mainstem.replication.interval.ms": LONG = "250", between(10, 1000), ACTED_ON;

@@ -17,6 +17,8 @@ pub enum Part {
     PostgresInput,
     /// The bodies of requests to all HTTP ports.
     HttpBodies,
+    /// What SQL's REST API and its webhooks make of large bodies.
+    HttpHandlers,
     /// Steps of views and sinks that compute large values.
     Views,
     /// The buffers and caches of SQL's stores.
@@ -31,12 +33,13 @@ pub enum Part {
 
 impl Part {
     /// All parts, in the order of their declaration.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Broker,
         Self::Statements,
         Self::SmallStatements,
         Self::PostgresInput,
         Self::HttpBodies,
+        Self::HttpHandlers,
         Self::Views,
         Self::State,
         Self::Caches,
@@ -52,6 +55,7 @@ impl Part {
             Self::SmallStatements => "small_statements",
             Self::PostgresInput => "postgres_input",
             Self::HttpBodies => "http_bodies",
+            Self::HttpHandlers => "http_handlers",
             Self::Views => "views",
             Self::State => "state",
             Self::Caches => "caches",
@@ -97,19 +101,25 @@ impl Budget {
         let percent = |percent: usize| rest / 100 * percent;
         match part {
             Part::Broker => self.broker_bytes,
-            Part::Statements => percent(36),
+            Part::Statements => percent(34),
             Part::SmallStatements | Part::PostgresInput => percent(5),
             Part::HttpBodies => percent(8).min(64 * MIB),
-            Part::Views => percent(10),
-            Part::State | Part::Connect => percent(12).min(256 * MIB),
-            Part::Caches => percent(8),
-            Part::WebAssembly => percent(4).min(512 * MIB),
+            Part::HttpHandlers => percent(5),
+            Part::Views => percent(13),
+            Part::State | Part::Connect => percent(10).min(256 * MIB),
+            Part::Caches => percent(7),
+            Part::WebAssembly => percent(3).min(512 * MIB),
         }
     }
 
     /// Returns the bytes of one statement. Its turn has twice as many, for copies.
     pub fn of_one_statement(self) -> usize {
         (self.of(Part::Statements) / 2).min(256 * MIB)
+    }
+
+    /// Returns the bytes in which a new view computes one row or group.
+    pub fn of_one_view(self) -> usize {
+        self.of(Part::Views).min(256 * MIB)
     }
 
     /// Returns the most that the cleaner, and likewise the cache of remote reads, take by default.

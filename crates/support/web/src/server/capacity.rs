@@ -13,6 +13,7 @@
 //!   and half as much memory again. No user locks out the others.
 
 use super::shares::{Holder, Shares};
+use host::memory::{Part, Pool};
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
@@ -30,7 +31,8 @@ use tokio::{
 
 const MIN_CONNECTIONS: usize = 2;
 const MAX_CONNECTIONS: usize = 4096;
-const MAX_BODY_BYTES: usize = 64 << 20;
+/// A body of 16 MiB, the largest that any port takes, must fit even on a small machine.
+const MIN_BODY_BYTES: usize = 20 << 20;
 
 /// A connection that has waited less than this is not evicted. It gives a new client the time to
 /// send its request.
@@ -84,11 +86,19 @@ impl fmt::Debug for Capacity {
 impl Capacity {
     /// Returns the capacity that all ports of this process share by default.
     ///
-    /// It allows 64 MiB of bodies, and as many connections as a quarter of the limit of open files,
-    /// at most 4,096. The other files remain for a broker's logs and clients.
+    /// It has the pool's memory for bodies, and as many connections as a quarter of the limit of open
+    /// files, at most 4,096. The other files remain for a broker's logs and clients.
     pub fn process() -> Self {
-        static PROCESS: LazyLock<Capacity> =
-            LazyLock::new(|| Capacity::with_limits(None, MAX_BODY_BYTES));
+        static PROCESS: LazyLock<Capacity> = LazyLock::new(|| {
+            let pool = Pool::process();
+            let body_bytes = pool.budget().of(Part::HttpBodies).max(MIN_BODY_BYTES);
+            let capacity = Capacity::with_limits(None, body_bytes);
+            let observed = capacity.clone();
+            pool.observe(Part::HttpBodies, move || {
+                Some(observed.0.body_bytes.lock().total())
+            });
+            capacity
+        });
         PROCESS.clone()
     }
 

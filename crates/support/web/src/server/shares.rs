@@ -30,6 +30,10 @@ pub(super) struct Shares {
 }
 
 impl Shares {
+    pub(super) fn total(&self) -> usize {
+        self.total
+    }
+
     /// Takes `amount`, or returns `false`. The reserve lies between `limit` and `ceiling`.
     pub(super) fn try_take(
         &mut self,

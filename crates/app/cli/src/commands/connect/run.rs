@@ -47,6 +47,7 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         _ => Properties::new(),
     };
     settings.extend(arguments.overrides);
+    host::memory::Pool::declare_no_broker();
     roles::warn_of_variables("CONNECT_");
 
     if arguments.in_group && !settings.contains_key("group.id") {

@@ -32,6 +32,7 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         .transpose()?
         .unwrap_or_default();
     properties.extend(arguments.overrides);
+    host::memory::Pool::declare_no_broker();
     roles::warn_of_variables("KSQL_");
     let (settings, mode) = roles::review_sql(properties, arguments.queries_file)?;
     roles::serve(|node| roles::add_sql(node, settings, mode, None))
