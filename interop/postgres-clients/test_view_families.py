@@ -263,7 +263,8 @@ class TestLimits:
         trunk = families(server)["sound"]
         assert families(server)["huge"] == trunk
 
-        table.write([{"id": 1, "n": 9 << 20}])
+        command("topic", "alter", "huge", "--config", "max.message.bytes=70")
+        table.write([{"id": 1, "n": 900}])
         until(lambda: statuses(server)["huge"]["state"] == "ERROR")
         table.write([{"id": 1, "n": 30}])
         check(server, sound)
@@ -272,6 +273,7 @@ class TestLimits:
         command("topic", "empty", log_of(trunk), "--yes")
         server.start()
         until(lambda: "log of its family" in str(statuses(server)["huge"]["error"]))
+        command("topic", "alter", "huge", "--config", "max.message.bytes=1000000")
         create(server, **huge)
         check(server, sound | huge)
         assert families(server)["huge"] == trunk

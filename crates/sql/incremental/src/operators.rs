@@ -165,8 +165,8 @@ impl<'a> Context<'a> {
     }
 }
 
-/// Turns an error into a row. Lack of memory stops the subtask instead, because the limit can differ
-/// when the row is retracted.
+/// Turns an error into a row. In a view without fixed limits, lack of memory stops the subtask
+/// instead, because the limit can differ when the row is retracted.
 pub(crate) fn failure_row(error: query::Error, cause: Option<&[Value]>) -> Result<Row> {
     if error.code() == SqlState::OUT_OF_MEMORY {
         return Err(Error::Limit(error));

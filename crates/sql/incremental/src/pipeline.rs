@@ -9,13 +9,13 @@ mod lookup;
 use crate::{
     ViewPlan,
     change::{Change, Row},
-    operators::stateless::Expand,
+    operators::stateless::{Expand, map_row},
     plan::StepKind,
 };
 use lookup::Lookup;
 use query::{
     Result, Value,
-    algebra::{Expression, Operation, RowEvaluator, row_bytes},
+    algebra::{Expression, Operation, RowEvaluator, RowLimits, row_bytes},
 };
 use std::{fmt, iter::repeat_n};
 
@@ -50,8 +50,8 @@ enum Operator {
 }
 
 impl Pipeline {
-    /// `max_memory_bytes` limits one value, and all rows of one event.
-    pub fn new(plan: &ViewPlan, max_memory_bytes: usize) -> Self {
+    /// The limit of memory also applies to all rows of one event.
+    pub fn new(plan: &ViewPlan, limits: RowLimits) -> Self {
         assert!(plan.treats_events_singly(), "a pipeline stores no events");
 
         let steps = &plan.0.layout.steps;
@@ -95,7 +95,7 @@ impl Pipeline {
             has_origins: !plan.is_stateless(),
             lookups,
             stack: Vec::new(),
-            evaluator: plan.evaluator(max_memory_bytes),
+            evaluator: plan.evaluator(limits),
             multiplied_bytes: 0,
         }
     }
@@ -159,8 +159,8 @@ impl Pipeline {
             }
             Operator::Pass => self.pass_on(step, row),
             Operator::Map(expressions) => {
-                let values = self.evaluator.values(expressions, &mut row)?;
-                self.pass_on(step, values);
+                map_row(expressions, &mut row, &mut Row::new(), &mut self.evaluator)?;
+                self.pass_on(step, row);
             }
             Operator::Filter(conditions) => {
                 if self.evaluator.satisfies(conditions, &mut row)? {

@@ -64,8 +64,8 @@ use crate::{
 use query::{
     Catalog, Column, Options, SqlState, Table, Type, Value, Zone,
     algebra::{
-        self, Expiry, Graph, JoinTiming, Node, Operation, ResultTime, RowEvaluator, Rules, Source,
-        has_one_form,
+        self, Expiry, Graph, JoinTiming, Node, Operation, ResultTime, RowEvaluator, RowLimits,
+        Rules, Source, has_one_form,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -423,14 +423,8 @@ impl ViewPlan {
         self.0.state_numbers.get(&step).copied().unwrap_or(step)
     }
 
-    pub(crate) fn evaluator(&self, max_memory_bytes: usize) -> RowEvaluator {
-        RowEvaluator::new(&Options {
-            zone: self.zone().clone(),
-            now_micros: 0,
-            seed: 0,
-            max_memory_bytes,
-            memory_setting: "mainstem.sql.adhoc.memory.bytes",
-        })
+    pub(crate) fn evaluator(&self, limits: RowLimits) -> RowEvaluator {
+        RowEvaluator::for_view(self.zone().clone(), limits)
     }
 
     /// Returns the tables that it reads, each once. In a plan that was stored, their OIDs are 0.

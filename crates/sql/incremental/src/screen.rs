@@ -2,7 +2,7 @@
 use crate::{RefillOrigin, ViewPlan, operators::stateless::map_row, plan::StepKind};
 use query::{
     SqlState, Value,
-    algebra::{Operation, RowEvaluator},
+    algebra::{Operation, RowEvaluator, RowLimits},
 };
 
 /// The first steps after a stream or a result, as far as each row takes one way through them on its
@@ -21,7 +21,7 @@ pub struct Screen {
 
 impl Screen {
     /// Returns `None` unless the source is a stream, and one of these steps can fail.
-    pub fn new(plan: &ViewPlan, source: usize, max_memory_bytes: usize) -> Option<Self> {
+    pub fn new(plan: &ViewPlan, source: usize, limits: RowLimits) -> Option<Self> {
         plan.sources().get(source).filter(|it| it.is_append_only)?;
         if plan.takes_origins(source) {
             // The operators know the record of such a row themselves.
@@ -30,22 +30,18 @@ impl Screen {
 
         let all = &plan.0.layout.steps;
         let scan = StepKind::Compute(Operation::Scan(source));
-        Self::after(
-            plan,
-            all.iter().position(|step| step.kind == scan)?,
-            max_memory_bytes,
-        )
+        Self::after(plan, all.iter().position(|step| step.kind == scan)?, limits)
     }
 
     /// Returns the steps that a graft applies to the earlier result, if one of them can fail.
-    pub fn of_earlier_result(plan: &ViewPlan, max_memory_bytes: usize) -> Option<Self> {
+    pub fn of_earlier_result(plan: &ViewPlan, limits: RowLimits) -> Option<Self> {
         let refill = plan
             .refill()
             .filter(|it| it.origin == RefillOrigin::Result)?;
-        Self::after(plan, refill.step - 1, max_memory_bytes)
+        Self::after(plan, refill.step - 1, limits)
     }
 
-    fn after(plan: &ViewPlan, mut last: usize, max_memory_bytes: usize) -> Option<Self> {
+    fn after(plan: &ViewPlan, mut last: usize, limits: RowLimits) -> Option<Self> {
         let all = &plan.0.layout.steps;
         let readers = |step: usize| {
             Vec::from_iter((0..all.len()).filter(|it| all[*it].inputs.contains(&step)))
@@ -65,11 +61,11 @@ impl Screen {
             last_step: last,
             spare: Vec::new(),
             steps,
-            evaluator: plan.evaluator(max_memory_bytes),
+            evaluator: plan.evaluator(limits),
         })
     }
 
-    /// Returns the error of a row, which is left unchanged. Lack of memory is not the row's fault.
+    /// Returns the error of a row, which is left unchanged. A limit that can change is not its fault.
     pub fn error_of(&mut self, row: &mut Vec<Value>) -> Option<query::Error> {
         self.evaluate(row)
             .err()

@@ -4,7 +4,7 @@
 use crate::{ViewPlan, change::Row, plan::StepKind};
 use query::{
     Value,
-    algebra::{Expression, Operation, RowEvaluator},
+    algebra::{Expression, Operation, RowEvaluator, RowLimits},
 };
 use std::mem::swap;
 
@@ -36,7 +36,7 @@ impl SourceFilter {
     /// Returns the filter of a source, unless the view needs all its rows. It needs those of a
     /// table, because each replaces an earlier one; [`Subtask::rejects`](crate::Subtask::rejects) tests
     /// them before they are stored.
-    pub fn new(plan: &ViewPlan, source: usize, max_memory_bytes: usize) -> Option<Self> {
+    pub fn new(plan: &ViewPlan, source: usize, limits: RowLimits) -> Option<Self> {
         let stream = plan.sources().get(source).filter(|it| it.is_append_only)?;
 
         // An edit may choose other events, so the worker notes the times of all.
@@ -56,7 +56,7 @@ impl SourceFilter {
             alternatives,
             tested,
             row: vec![Value::Null; stream.columns.len()],
-            evaluator: plan.evaluator(max_memory_bytes),
+            evaluator: plan.evaluator(limits),
             seen: 0,
             rejected: 0,
         })

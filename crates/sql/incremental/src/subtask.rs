@@ -39,7 +39,7 @@ use crate::{
 };
 use query::{
     Value,
-    algebra::{Expression, Operation, RowEvaluator},
+    algebra::{Expression, Operation, RowEvaluator, RowLimits},
 };
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -69,7 +69,7 @@ pub struct Subtask {
     /// What helpers have made for the sink, and the rows that have failed for good.
     helper_outputs: Vec<Output>,
     partition: u32,
-    max_memory_bytes: usize,
+    limits: RowLimits,
 }
 
 /// A new row of a stream.
@@ -124,13 +124,11 @@ impl Node {
 
 impl Subtask {
     /// Returns a subtask that continues from its state. If it was paused, [`Self::run`] comes first.
-    ///
-    /// `max_memory_bytes` limits one value, one window partition, or one group that is read whole.
     pub fn open(
         plan: &ViewPlan,
         stage: usize,
         partition: u32,
-        max_memory_bytes: usize,
+        limits: RowLimits,
         state: &mut dyn State,
     ) -> Result<Self> {
         let mut nodes = Vec::<Node>::new();
@@ -177,12 +175,12 @@ impl Subtask {
             source_filters: plan.stages()[stage]
                 .source
                 .and_then(|it| first_conditions(plan, it)),
-            evaluator: plan.evaluator(max_memory_bytes),
+            evaluator: plan.evaluator(limits),
             plan: plan.clone(),
             row_names: None,
             helper_outputs: Vec::new(),
             partition,
-            max_memory_bytes,
+            limits,
         })
     }
 
@@ -273,7 +271,7 @@ impl Subtask {
         for node in &mut self.nodes {
             let matcher = deletion
                 .zip(node.step)
-                .and_then(|(it, step)| self.plan.group_matcher(it, step, self.max_memory_bytes));
+                .and_then(|(it, step)| self.plan.group_matcher(it, step, self.limits.memory_bytes));
             node.operator.set_deletion(matcher);
             node.operator.expect_deletion(deletion.is_some());
         }

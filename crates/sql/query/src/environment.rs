@@ -121,6 +121,12 @@ pub trait Environment: Send + Sync {
     /// ends the query.
     fn reserve_memory(&self, bytes: usize) -> Result<()>;
 
+    /// Whether the limit of memory is that of a view which keeps it for ever. Exceeding it is then
+    /// the fault of the row.
+    fn has_fixed_limit(&self) -> bool {
+        false
+    }
+
     /// If a column has the offsets of a stream, returns a number that all of them are below. They
     /// are not NULL or negative, and a scan with bounds on them reads little else.
     fn end_offset(&self, _table: &Table, _column: usize) -> Option<i64> {

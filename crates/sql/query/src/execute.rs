@@ -21,6 +21,7 @@ mod newest;
 mod outer_order;
 mod pipeline;
 mod row_evaluator;
+mod row_limits;
 mod row_query;
 mod scan;
 mod sets;
@@ -31,6 +32,7 @@ mod window;
 
 pub(crate) use memory::Memory;
 pub use row_evaluator::RowEvaluator;
+pub use row_limits::RowLimits;
 
 use crate::{
     Environment, Options, Result, Type, Value,

@@ -1,5 +1,8 @@
 //! Lends a worker the cores that no other view of this process uses just now.
-use super::job::ViewJob;
+use super::{
+    job::ViewJob,
+    turns::{self, StepScope},
+};
 use std::{
     io,
     panic::resume_unwind,
@@ -76,13 +79,18 @@ pub(crate) fn map<S: Send, R: Send>(
         let mut others = Vec::new();
         for share in shares {
             let builder = thread::Builder::new().name("view-helper".to_owned());
-            others.push((
-                BusyThread::begin(),
-                builder.spawn_scoped(scope, move || work(share))?,
-            ));
+            let log = turns::current_log();
+            let help = move || {
+                let _scope = log.map(StepScope::begin);
+                work(share)
+            };
+            others.push((BusyThread::begin(), builder.spawn_scoped(scope, help)?));
         }
 
         let mut results = Vec::from_iter(first.map(work));
+        if !others.is_empty() {
+            turns::end_turn();
+        }
         for (_busy, other) in others {
             results.push(other.join().unwrap_or_else(|panic| resume_unwind(panic)));
         }

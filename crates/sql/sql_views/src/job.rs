@@ -82,8 +82,10 @@ pub struct ViewJob {
     pub max_state_bytes: Option<i64>,
     /// What its owner's budget and the disk leave to it.
     pub allowance: Arc<dyn super::Allowance>,
-    /// The maximum size of one group or window partition in memory.
-    pub max_memory_bytes: usize,
+    /// How large one row, group or window partition may be.
+    pub row_limits: query::algebra::RowLimits,
+    /// Hears when its workers compute large values.
+    pub turn_log: Arc<dyn super::TurnLog>,
     /// The memory in which one worker sorts the changes of its state.
     pub max_buffer_bytes: usize,
     /// How often deleted rows are removed from the state, if they have a deadline.

@@ -84,6 +84,7 @@ mod store;
 mod tables;
 mod trunk;
 mod trunk_log;
+mod turns;
 mod worker;
 
 pub use admission::{Admission, RequestAdmission};
@@ -114,6 +115,7 @@ pub use sink::{
     InheritedKey, InheritedParts, PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob,
     ValueSource, WriteError,
 };
+pub use turns::{TurnLog, reserve_for_step};
 
 use std::{collections::BTreeSet, sync::Arc};
 use streams::{BoxError, Topology, Worker, WorkerContext};
@@ -131,6 +133,8 @@ pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
         } else {
             conversion::open_worker(&shared, context)?
         };
+        let log = Arc::clone(&shared.turn_log);
+        let worker = Box::new(turns::TurnTakingWorker { worker, log });
 
         let Some(request) = shared.sink().and_then(|it| it.request_admission.as_ref()) else {
             return Ok(worker);

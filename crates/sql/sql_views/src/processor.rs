@@ -40,7 +40,7 @@ impl Processor {
 
         Ok(Self {
             decoders,
-            pipeline: Pipeline::new(&job.plan, job.max_memory_bytes),
+            pipeline: Pipeline::new(&job.plan, job.row_limits),
             is_repeatable: job.plan.is_repeatable(),
             passes_tombstones: job.sink().is_some_and(|it| it.passes_tombstones),
             rows: Vec::new(),

@@ -60,13 +60,7 @@ impl Stage {
         Ok(Self {
             job: Arc::clone(job),
             number,
-            subtask: Subtask::open(
-                &job.plan,
-                number,
-                partition,
-                job.max_memory_bytes,
-                &mut state,
-            )?,
+            subtask: Subtask::open(&job.plan, number, partition, job.row_limits, &mut state)?,
             is_paused: true,
             has_run: false,
             is_repeatable: job.plan.is_repeatable(),

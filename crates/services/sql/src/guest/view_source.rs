@@ -167,11 +167,7 @@ pub(crate) fn decoder(request: &DecoderRequest) -> Result<Box<dyn RowDecoder>, B
     let parts = (table.origin != Origin::Declaration)
         .then(|| PartReader::new(&table, columns, host.registry.clone()));
 
-    let filter = SourceFilter::new(
-        &request.plan,
-        request.source_index,
-        request.max_memory_bytes,
-    );
+    let filter = SourceFilter::new(&request.plan, request.source_index, request.row_limits);
     let (scanned, unscanned): (Vec<usize>, _) =
         columns.iter().partition(|it| table.fields[**it].is_scanned);
     let (eager_columns, lazy_columns) = scanned.iter().partition(|&&column| {

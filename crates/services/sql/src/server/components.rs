@@ -163,7 +163,7 @@ impl Components {
                 server_id: host::random_seed(),
                 open_decoder: view_source::decoder,
                 lookup_sources: Default::default(),
-                max_memory_bytes: limits.max_memory_bytes,
+                written_memory_bytes: limits.written_memory_bytes,
                 journal_feeds: Default::default(),
                 epoch_rate: Arc::default(),
                 backlogs: Arc::new(sql_views::BacklogQueue::new(

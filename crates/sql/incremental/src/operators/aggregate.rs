@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, Row, decode_row, multiply},
-    host::{Error, Progress, Result, State},
+    host::{Progress, Result, State},
     lower_bound::LowerBound,
     pending::Pending,
     plan::{GroupMatcher, StepKind, ViewPlan},
@@ -234,19 +234,25 @@ impl AggregateOperator {
                 }
                 Method::AllRows(function) => {
                     group.ranks.remove(&index);
-                    let rows = all_rows(aggregate, &self.values_of(key, index), context)?;
-                    context.evaluator.aggregate(function, &rows)
+                    all_rows(aggregate, &self.values_of(key, index), context)?
+                        .and_then(|rows| context.evaluator.aggregate(function, &rows))
                 }
             };
             match result {
                 Ok(value) => row.push(value),
-                Err(error) => {
-                    let key = &row[..self.key_columns.len()];
-                    return super::failure_row(error, Some(key)).map(Outcome::Failure);
-                }
+                Err(error) => return self.failure_of(&row, error),
             }
         }
-        Ok(Outcome::Row(row))
+
+        match context.evaluator.check_row(&row) {
+            Ok(()) => Ok(Outcome::Row(row)),
+            Err(error) => self.failure_of(&row, error),
+        }
+    }
+
+    fn failure_of(&self, row: &[Value], error: query::Error) -> Result<Outcome> {
+        let key = &row[..self.key_columns.len()];
+        super::failure_row(error, Some(key)).map(Outcome::Failure)
     }
 
     fn first_value(
@@ -357,22 +363,23 @@ fn emit(outcome: Outcome, weight: i64, context: &mut Context<'_>) {
     }
 }
 
-/// Reads the arguments of all rows of a group in order, each with its number of copies.
+/// Reads the arguments of all rows of a group in order, each with its number of copies. The inner
+/// error says that the group is too large.
 fn all_rows(
     aggregate: &Aggregate,
     prefix: &[u8],
     context: &mut Context<'_>,
-) -> Result<Vec<(Row, i64)>> {
+) -> Result<query::Result<Vec<(Row, i64)>>> {
     let mut rows = Vec::<(Row, i64)>::new();
     let mut bytes = 0;
     let mut scan = Scan::prefix(prefix);
     while let Some((key, value)) = scan.next(context.state)? {
         let row = row_of(&key)?;
         bytes += row_bytes(&row) + ENTRY_BYTES;
-        context
-            .evaluator
-            .check_memory(bytes)
-            .map_err(Error::Limit)?;
+        if let Err(error) = context.evaluator.check_memory(bytes) {
+            context.work_bytes += bytes;
+            return Ok(Err(error));
+        }
 
         // With `DISTINCT`, the order is that of the arguments, so equal ones are neighbours.
         if !aggregate.is_distinct {
@@ -382,5 +389,5 @@ fn all_rows(
         }
     }
     context.work_bytes += bytes;
-    Ok(rows)
+    Ok(Ok(rows))
 }

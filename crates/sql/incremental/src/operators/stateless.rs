@@ -54,7 +54,13 @@ pub(crate) fn map_row(
     }
 
     spare.clear();
-    evaluator.append_values(expressions, row, spare)?;
+    if expressions.iter().all(|it| it.as_column().is_some()) {
+        // No limit applies, so that a joined row of any size passes, and a trunk cannot fail.
+        let columns = expressions.iter().filter_map(Expression::as_column);
+        spare.extend(columns.map(|it| row[it].clone().into_compact()));
+    } else {
+        evaluator.append_values(expressions, row, spare)?;
+    }
     std::mem::swap(row, spare);
     spare.clear();
     Ok(())

@@ -7,6 +7,7 @@ use query::{
     Value,
     algebra::{
         Deadline, Expiry, ExpiryScope, Expression, Join, JoinTiming, Operation, RowEvaluator,
+        RowLimits,
     },
 };
 
@@ -45,7 +46,7 @@ impl ViewPlan {
         let mut walk = Walk {
             plan: self,
             watermarks,
-            evaluator: self.evaluator(MAX_MEMORY_BYTES),
+            evaluator: self.evaluator(RowLimits::of_memory(MAX_MEMORY_BYTES)),
             remaining_steps: 10 * steps.len(),
         };
         let scan = StepKind::Compute(Operation::Scan(source));

@@ -4,7 +4,9 @@
 //! a sink's topic are out of order by the whole interval of its join, whatever the lateness of its
 //! sources is. The readers of that topic hold their watermarks back accordingly.
 use super::{Step, StepKind, ViewPlan};
-use query::algebra::{Frontier, JoinTiming, Operation, RowEvaluator, Source, frontiers_of};
+use query::algebra::{
+    Frontier, JoinTiming, Operation, RowEvaluator, RowLimits, Source, frontiers_of,
+};
 
 /// Which time of a sink's events a reader goes by.
 #[derive(Clone, Copy, Debug)]
@@ -59,7 +61,7 @@ impl ViewPlan {
 
         (!frontiers.is_empty()).then(|| JoinDelay {
             frontiers,
-            evaluator: self.evaluator(usize::MAX),
+            evaluator: self.evaluator(RowLimits::of_memory(usize::MAX)),
         })
     }
 

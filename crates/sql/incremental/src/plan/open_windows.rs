@@ -10,7 +10,7 @@
 //! A view with `retention` also has a frontier for its readers. A row that it passes on at once need
 //! not keep to that frontier, because it can take its limit along, and let each reader decide.
 use super::{Step, StepKind, ViewPlan};
-use query::algebra::{Expression, Frontier, JoinTiming, Operation, RowEvaluator};
+use query::algebra::{Expression, Frontier, JoinTiming, Operation, RowEvaluator, RowLimits};
 use std::iter::repeat_n;
 
 /// Tells whether the windows of a row are open.
@@ -106,7 +106,7 @@ impl ViewPlan {
             reader_frontiers: sources()
                 .map(|it| self.reader_frontiers(it).collect())
                 .collect(),
-            evaluator: self.evaluator(usize::MAX),
+            evaluator: self.evaluator(RowLimits::of_memory(usize::MAX)),
         }
     }
 

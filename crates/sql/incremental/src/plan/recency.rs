@@ -5,7 +5,7 @@
 use super::{StepKind, ViewPlan};
 use query::{
     Column, Type, Value,
-    algebra::{ClockBound, JoinTiming, JoinType, Operation, RowEvaluator, Threshold},
+    algebra::{ClockBound, JoinTiming, JoinType, Operation, RowEvaluator, RowLimits, Threshold},
 };
 
 /// After these 100 days, no bound falls below its present value.
@@ -59,7 +59,7 @@ impl ViewPlan {
 
         let mut walk = Walk {
             plan: self,
-            evaluator: self.evaluator(MAX_MEMORY_BYTES),
+            evaluator: self.evaluator(RowLimits::of_memory(MAX_MEMORY_BYTES)),
             now_micros,
             remaining_steps: 10 * self.0.layout.steps.len(),
         };

@@ -5,7 +5,9 @@ use super::{
 };
 use query::{
     Catalog, Column, Error, Options, Result, SqlState, Value,
-    algebra::{self, Graph, JoinTiming, JoinType, Operation, Rules, Source, has_one_form},
+    algebra::{
+        self, Graph, JoinTiming, JoinType, Operation, RowLimits, Rules, Source, has_one_form,
+    },
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -354,7 +356,7 @@ impl ViewPlan {
             .result_time
             .as_ref()?
             .frontier
-            .at(times, &mut self.evaluator(usize::MAX))
+            .at(times, &mut self.evaluator(RowLimits::of_memory(usize::MAX)))
     }
 
     /// Returns a stateless plan for another number of subtasks.

@@ -170,7 +170,7 @@ impl Subtask {
             nodes,
             entrances: BTreeMap::new(),
             source_filters: self.source_filters.clone(),
-            evaluator: self.plan.evaluator(self.max_memory_bytes),
+            evaluator: self.plan.evaluator(self.limits),
             helper_outputs: Vec::new(),
             plan: self.plan.clone(),
             row_names: None,

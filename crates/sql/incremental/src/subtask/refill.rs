@@ -4,7 +4,7 @@ use crate::{
     Refill, RefillOrigin, ViewPlan,
     change::{Change, Row},
     host::{Result, State},
-    operators::{failure_row, replay::Replay},
+    operators::{failure_row, replay::Replay, stateless::map_row},
     plan::StepKind,
     row_names::RowNames,
 };
@@ -79,10 +79,8 @@ impl Subtask {
                     self.evaluator.satisfies(conditions, &mut row)
                 }
                 StepKind::Compute(Operation::Map(expressions)) => {
-                    self.evaluator.values(expressions, &mut row).map(|values| {
-                        row = values;
-                        true
-                    })
+                    map_row(expressions, &mut row, &mut Row::new(), &mut self.evaluator)
+                        .map(|()| true)
                 }
                 _ => break,
             };

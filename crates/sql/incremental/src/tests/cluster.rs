@@ -7,6 +7,7 @@ use crate::{
     host::{Entry, Result},
 };
 use query::Value;
+use query::algebra::RowLimits;
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Default)]
@@ -121,7 +122,7 @@ type SubtaskId = (usize, u32);
 pub(super) struct Worker {
     pub subtask: Subtask,
     pub store: Store,
-    max_memory_bytes: usize,
+    limits: RowLimits,
     /// What each earlier subtask has sent.
     inbox: BTreeMap<SubtaskId, VecDeque<(Vec<u8>, i64)>>,
 }
@@ -150,13 +151,7 @@ impl Worker {
                 self.subtask.save(&mut self.store)?;
             }
             if commits && host.below(3) > 0 {
-                self.subtask = Subtask::open(
-                    plan,
-                    stage,
-                    partition,
-                    self.max_memory_bytes,
-                    &mut self.store,
-                )?;
+                self.subtask = Subtask::open(plan, stage, partition, self.limits, &mut self.store)?;
             }
             if progress == Progress::Done {
                 return Ok(());
@@ -179,27 +174,22 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn new(plan: &ViewPlan, random: Option<Random>) -> Self {
-        Self::with_memory(plan, random, MAX_MEMORY_BYTES)
+        Self::with_limits(plan, random, RowLimits::of_memory(MAX_MEMORY_BYTES))
     }
 
-    pub(super) fn with_memory(
-        plan: &ViewPlan,
-        random: Option<Random>,
-        max_memory_bytes: usize,
-    ) -> Self {
+    pub(super) fn with_limits(plan: &ViewPlan, random: Option<Random>, limits: RowLimits) -> Self {
         let plan = ViewPlan::from_stored(&plan.to_stored()).unwrap();
         let mut workers = BTreeMap::new();
         for stage in 0..plan.stages().len() {
             for partition in 0..plan.partitions() {
                 let mut store = Store::default();
-                let subtask =
-                    Subtask::open(&plan, stage, partition, max_memory_bytes, &mut store).unwrap();
+                let subtask = Subtask::open(&plan, stage, partition, limits, &mut store).unwrap();
                 workers.insert(
                     (stage, partition),
                     Worker {
                         subtask,
                         store,
-                        max_memory_bytes,
+                        limits,
                         inbox: BTreeMap::new(),
                     },
                 );
@@ -235,8 +225,13 @@ impl Cluster {
 
             let new = self.workers.get_mut(&(stage, partition)).unwrap();
             new.store = std::mem::take(&mut old.store);
-            new.subtask =
-                Subtask::open(&graft, stage, partition, MAX_MEMORY_BYTES, &mut new.store)?;
+            new.subtask = Subtask::open(
+                &graft,
+                stage,
+                partition,
+                RowLimits::of_memory(MAX_MEMORY_BYTES),
+                &mut new.store,
+            )?;
         }
 
         let Some(refill) = graft.refill() else {
@@ -280,7 +275,8 @@ impl Cluster {
                 .iter()
                 .position(|source| source.table.name == *table)
             {
-                let filter = SourceFilter::new(&self.plan, stage, MAX_MEMORY_BYTES);
+                let filter =
+                    SourceFilter::new(&self.plan, stage, RowLimits::of_memory(MAX_MEMORY_BYTES));
                 if filter.is_some_and(|mut filter| filter.rejects(&mut row.clone())) {
                     continue;
                 }

@@ -90,7 +90,11 @@ fn check_views(name: &str, partitions: u32) {
         };
 
         let random = Random(case.sql.len() as u64);
-        let mut cluster = Cluster::with_memory(&plan, Some(random), MAX_MEMORY_BYTES);
+        let mut cluster = Cluster::with_limits(
+            &plan,
+            Some(random),
+            query::algebra::RowLimits::of_memory(MAX_MEMORY_BYTES),
+        );
         let answer_after = |changes: &Vec<_>| {
             cluster.run_epoch(&tables.apply(changes), 0).unwrap();
             match cluster.failures.iter().next() {

@@ -2,7 +2,11 @@ use super::{database::MAX_MEMORY_BYTES, plan, update};
 use crate::SourceFilter;
 
 fn filter(sql: &str) -> Option<SourceFilter> {
-    SourceFilter::new(&plan(sql, 3), 0, MAX_MEMORY_BYTES)
+    SourceFilter::new(
+        &plan(sql, 3),
+        0,
+        query::algebra::RowLimits::of_memory(MAX_MEMORY_BYTES),
+    )
 }
 
 fn rejects(filter: &mut SourceFilter, n: i64) -> bool {

@@ -83,11 +83,23 @@ impl Memory {
                 .min(space.threshold_bytes())
     }
 
+    /// Makes the environment hear of the next large value, even if the last was as large.
+    pub(super) fn forget_report(&self) {
+        self.reported.store(0, Relaxed);
+    }
+
     /// Fails unless there is room for this many more bytes. It does not reserve them.
     pub(crate) fn check(&self, bytes: usize) -> Result<()> {
         let Self { limit, setting, .. } = self;
         let total = self.used.load(Relaxed).saturating_add(bytes);
         if total > *limit {
+            if self.environment.has_fixed_limit() {
+                return Err(error!(
+                    PROGRAM_LIMIT_EXCEEDED,
+                    "a row or a group needs more than {limit} bytes of memory, which is the limit \
+                     of this view"
+                ));
+            }
             return Err(error!(
                 OUT_OF_MEMORY,
                 "the query needs more than {limit} bytes of memory ({setting})"

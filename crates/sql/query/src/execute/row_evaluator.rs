@@ -1,5 +1,5 @@
 //! Evaluates the expressions of materialized views, with the code that runs ad-hoc queries.
-use super::Execution;
+use super::{Execution, RowLimits};
 use crate::{
     Environment, Options, Result, Scan, ScanRequest, Type, Value, Zone,
     algebra::Expression,
@@ -12,21 +12,40 @@ use std::{fmt, mem::swap, sync::Arc};
 /// Computes [`Expression`]s for rows that the caller provides.
 ///
 /// A row is passed as a mutable vector only so that it need not be copied. It is left unchanged.
-pub struct RowEvaluator(Execution);
+pub struct RowEvaluator {
+    execution: Execution,
+    limits: RowLimits,
+}
 
 impl RowEvaluator {
     /// Returns an evaluator with the time zone and the memory limit of `options`.
     pub fn new(options: &Options) -> Self {
-        Self(Execution::new(
-            Arc::default(),
-            Arc::new(NoEnvironment),
-            options,
-        ))
+        Self::of(options, RowLimits::of_memory(options.max_memory_bytes))
+    }
+
+    /// Returns an evaluator for the steps of a view.
+    pub fn for_view(zone: Zone, limits: RowLimits) -> Self {
+        let options = Options {
+            zone,
+            now_micros: 0,
+            seed: 0,
+            max_memory_bytes: limits.memory_bytes,
+            memory_setting: "mainstem.sql.adhoc.memory.bytes",
+        };
+        Self::of(&options, limits)
+    }
+
+    fn of(options: &Options, limits: RowLimits) -> Self {
+        let environment = Arc::new(NoEnvironment(limits));
+        Self {
+            execution: Execution::new(Arc::default(), environment, options),
+            limits,
+        }
     }
 
     /// Sets the value of `now()`, and starts another sequence of random values.
     pub fn set_moment(&mut self, now_micros: i64, seed: u64) {
-        self.0.session.set_moment(now_micros, seed);
+        self.execution.session.set_moment(now_micros, seed);
     }
 
     /// Returns the value of one expression.
@@ -57,8 +76,14 @@ impl RowEvaluator {
             for Expression(expr) in expressions {
                 values.push(run.evaluate(expr)?.into_compact());
             }
-            Ok(())
-        })
+            Ok::<_, crate::Error>(())
+        })?;
+        self.check_row(values)
+    }
+
+    /// Fails if a computed row is too large for its view.
+    pub fn check_row(&self, row: &[Value]) -> Result<()> {
+        self.limits.check_row(row)
     }
 
     /// Returns whether all conditions are true. NULL counts as false.
@@ -80,7 +105,8 @@ impl RowEvaluator {
         row: &mut Vec<Value>,
     ) -> Result<Series> {
         let arguments = self.with_row(row, |run| run.evaluate_all(&call.operands))?;
-        call.function().run_for_rows(&self.0.call(call, &arguments))
+        call.function()
+            .run_for_rows(&self.execution.call(call, &arguments))
     }
 
     /// Computes an aggregate from its totals.
@@ -90,19 +116,20 @@ impl RowEvaluator {
         moments: Moments,
         totals: &Totals,
     ) -> Result<Value> {
-        totals.result(moments, &self.0.call(&function.0, &[]))
+        totals.result(moments, &self.execution.call(&function.0, &[]))
     }
 
     /// Computes an aggregate from the arguments of all its rows, each with its number of copies.
     pub fn aggregate(&self, function: &Expression, rows: &[(Vec<Value>, i64)]) -> Result<Value> {
+        self.execution.session.memory.forget_report();
         let mut state = State::default();
-        let mut memory = self.0.reservation();
+        let mut memory = self.execution.reservation();
         for (arguments, count) in rows {
             for _ in 0..*count {
-                memory.grow(state.add(&self.0.call(&function.0, arguments))?)?;
+                memory.grow(state.add(&self.execution.call(&function.0, arguments))?)?;
             }
         }
-        state.result(&self.0.call(&function.0, &[]))
+        state.result(&self.execution.call(&function.0, &[]))
     }
 
     /// Computes window functions over the sorted rows of one partition. Returns their values, or
@@ -116,20 +143,20 @@ impl RowEvaluator {
             .iter()
             .map(|function| function.0.clone())
             .collect();
-        self.0.window_over(&functions, rows)
+        self.execution.window_over(&functions, rows)
     }
 
     /// Fails if this many bytes exceed the memory limit.
     pub fn check_memory(&self, bytes: usize) -> Result<()> {
-        self.0.session.memory.check(bytes)
+        self.execution.session.memory.check(bytes)
     }
 
     pub(crate) fn zone(&self) -> &Zone {
-        &self.0.session.options.zone
+        &self.execution.session.options.zone
     }
 
     pub(crate) fn constant(&mut self, expr: &Expr) -> Result<Value> {
-        self.0.evaluate(expr).map(Value::into_compact)
+        self.execution.evaluate(expr).map(Value::into_compact)
     }
 
     fn with_row<T>(
@@ -137,12 +164,13 @@ impl RowEvaluator {
         row: &mut Vec<Value>,
         compute: impl FnOnce(&mut Execution) -> T,
     ) -> T {
-        swap(&mut self.0.slots, row);
-        let result = compute(&mut self.0);
-        swap(&mut self.0.slots, row);
+        swap(&mut self.execution.slots, row);
+        let result = compute(&mut self.execution);
+        swap(&mut self.execution.slots, row);
 
         // An ad-hoc query ends at its first error, and so never releases the operands of that row.
-        self.0.operand_bytes = 0;
+        self.execution.operand_bytes = 0;
+        self.execution.session.memory.forget_report();
         result
     }
 }
@@ -156,7 +184,7 @@ impl fmt::Debug for RowEvaluator {
 }
 
 /// The planner refuses every expression that needs an environment.
-struct NoEnvironment;
+struct NoEnvironment(RowLimits);
 
 impl Environment for NoEnvironment {
     fn scan(&self, request: &ScanRequest) -> Result<Box<dyn Scan>> {
@@ -185,7 +213,12 @@ impl Environment for NoEnvironment {
         Ok(())
     }
 
-    fn reserve_memory(&self, _: usize) -> Result<()> {
+    fn reserve_memory(&self, bytes: usize) -> Result<()> {
+        (self.0.reserve)(bytes);
         Ok(())
+    }
+
+    fn has_fixed_limit(&self) -> bool {
+        self.0.row_bytes.is_some()
     }
 }

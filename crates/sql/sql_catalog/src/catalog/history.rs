@@ -30,6 +30,18 @@ pub struct History {
     /// Whether `DELETE` has removed groups, which a rebuild would compute again from their events.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_deleted_groups: bool,
+    /// Not set if it was built before the upgrade from 0.5.0 was confirmed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limits: Option<FixedLimits>,
+}
+
+/// The limits with which a generation has begun. They stay for as long as its state, so that a row
+/// which was too large is so again when it is retracted, on any server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FixedLimits {
+    pub memory_bytes: usize,
+    pub row_bytes: usize,
 }
 
 /// An edit that applies only to later records.

@@ -53,7 +53,7 @@ pub struct DecoderRequest {
     pub plan: ViewPlan,
     /// Its position among the sources of the plan.
     pub source_index: usize,
-    pub max_memory_bytes: usize,
+    pub row_limits: query::algebra::RowLimits,
     /// The number of the topic's partitions.
     pub partitions: usize,
     /// It waits as `wait` says.
@@ -75,8 +75,8 @@ pub struct ViewContext {
     pub server_id: u64,
     pub open_decoder: OpenDecoder,
     pub lookup_sources: LookupSources,
-    /// The maximum size of one group or window partition in memory.
-    pub max_memory_bytes: usize,
+    /// The memory for one row or group, if the server's settings name it.
+    pub written_memory_bytes: Option<usize>,
     pub journal_feeds: JournalFeeds,
     pub epoch_rate: Arc<EpochRate>,
     pub backlogs: Arc<BacklogQueue>,

@@ -5,6 +5,7 @@ pub(super) mod lookups;
 pub(super) mod optional_columns;
 pub(super) mod output_limits;
 pub(super) mod rejected_records;
+pub(crate) mod row_limits;
 pub(super) mod skip_choice;
 pub(super) mod table_ends;
 pub(super) mod table_source;

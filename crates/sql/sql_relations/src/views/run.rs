@@ -10,3 +10,4 @@ pub(super) mod source_starts;
 pub(super) mod stall_watch;
 pub(super) mod ticks;
 pub(super) mod trimming;
+mod turn_file;

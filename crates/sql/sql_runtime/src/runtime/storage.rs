@@ -145,6 +145,11 @@ impl Storage {
         state.size_bytes()
     }
 
+    /// The folder, if it is open.
+    pub fn folder(&self) -> Option<&Path> {
+        self.folder.get().map(PathBuf::as_path)
+    }
+
     /// The free space of the folder's disk, if it is open.
     pub fn free_bytes(&self) -> Option<u64> {
         Some(OsFileSystem.space(self.folder.get()?).ok()?.usable_bytes)

@@ -1,5 +1,6 @@
 //! How much memory, disk, input, time and CPU ad-hoc queries may use.
 use super::spill::SpillFolder;
+use host::memory::Pool;
 use sql_catalog::engine::{Engine, Session};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
@@ -18,6 +19,8 @@ pub(crate) const MAX_THREADS: usize = 100;
 pub struct AdHocLimits {
     /// Maximum memory of one query.
     pub max_memory_bytes: usize,
+    /// The same, if the settings name it.
+    pub written_memory_bytes: Option<usize>,
     /// Maximum size of the records that one query reads.
     pub(crate) max_read_bytes: u64,
     pub(super) spill: Arc<SpillFolder>,
@@ -43,8 +46,12 @@ impl AdHocLimits {
             .number(&session, "mainstem.sql.adhoc.scan.workers")
             .unwrap_or(default_scan_workers(cores, threads));
 
+        let written_memory_bytes = engine.number(&session, MEMORY);
+        let default_memory_bytes = Pool::process().budget().of_one_statement();
+
         Self {
-            max_memory_bytes: engine.number(&session, MEMORY).unwrap_or(usize::MAX),
+            max_memory_bytes: written_memory_bytes.unwrap_or(default_memory_bytes),
+            written_memory_bytes,
             max_read_bytes: engine.number(&session, MAX_READ).unwrap_or(u64::MAX),
             timeout: engine
                 .number(&session, TIMEOUT)

@@ -16,8 +16,7 @@ const MAX_NAMED_ERRORS: u32 = 1000;
 
 /// Returns one for each source.
 pub(super) fn screens(job: &ViewJob) -> Vec<Option<Screen>> {
-    let screen =
-        |source| Screen::new(&job.plan, source, job.max_memory_bytes).filter(|_| !job.is_frozen);
+    let screen = |source| Screen::new(&job.plan, source, job.row_limits).filter(|_| !job.is_frozen);
     (0..job.sources.len()).map(screen).collect()
 }
 

@@ -24,7 +24,7 @@ use crate::{
 };
 use query::{
     Column, Type, Value,
-    algebra::{Expression, Join, JoinTiming, JoinType, Operation, Source},
+    algebra::{Expression, Join, JoinTiming, JoinType, Operation, RowLimits, Source},
 };
 use std::sync::Arc;
 
@@ -120,7 +120,7 @@ impl ViewPlan {
             }
         }));
 
-        let mut evaluator = self.evaluator(MAX_MEMORY_BYTES);
+        let mut evaluator = self.evaluator(RowLimits::of_memory(MAX_MEMORY_BYTES));
         for row in rows {
             *row = evaluator.values(&casts, row).map_err(Error::Limit)?;
         }

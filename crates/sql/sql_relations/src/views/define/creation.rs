@@ -16,8 +16,8 @@ use super::{
     retention::source_over,
 };
 use crate::views::{
-    context::MAX_RECORD_BYTES, copy::TOMBSTONE_RETENTION_MS, run::source_starts,
-    sinks::sink_job::Encoders, succession::fencing::delete_topics,
+    context::MAX_RECORD_BYTES, copy::TOMBSTONE_RETENTION_MS, inputs::row_limits,
+    run::source_starts, sinks::sink_job::Encoders, succession::fencing::delete_topics,
 };
 use futures_util::future::LocalBoxFuture;
 use host::random_seed;
@@ -237,6 +237,7 @@ impl<'a> ViewCreator<'a> {
             compatible_since: None,
             history: History {
                 counts_records: true,
+                limits: row_limits::for_new_generation(self.context).await,
                 ..History::default()
             },
             plan: new.plan.clone(),

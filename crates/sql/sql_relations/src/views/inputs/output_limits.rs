@@ -36,6 +36,16 @@ pub(crate) async fn until_changed(context: &ViewContext, view: &Definition, know
     }
 }
 
+/// Returns the size of the largest record that workers can send.
+pub(super) fn max_request_bytes(context: &ViewContext) -> usize {
+    streams_settings(&context.environment.settings)
+        .iter()
+        .filter(|(name, _)| name.ends_with("max.request.size"))
+        .filter_map(|(_, value)| value.parse().ok())
+        .min()
+        .unwrap_or(MAX_RECORD_BYTES as usize)
+}
+
 async fn of_topic(context: &ViewContext, topic: &str) -> Result<TopicLimits> {
     let settings = visible_settings(context.cluster(), topic)
         .await
@@ -44,13 +54,7 @@ async fn of_topic(context: &ViewContext, topic: &str) -> Result<TopicLimits> {
     let keeps_timestamps = setting("message.timestamp.type") != "LogAppendTime";
     let span = |name| setting(name).parse().ok().filter(|_| keeps_timestamps);
 
-    let of_streams = streams_settings(&context.environment.settings);
-    let request_bytes = of_streams
-        .iter()
-        .filter(|(name, _)| name.ends_with("max.request.size"))
-        .filter_map(|(_, value)| value.parse::<usize>().ok())
-        .min()
-        .unwrap_or(MAX_RECORD_BYTES as usize);
+    let request_bytes = max_request_bytes(context);
     let topic_bytes = setting("max.message.bytes").parse().unwrap_or(usize::MAX);
 
     Ok(TopicLimits {

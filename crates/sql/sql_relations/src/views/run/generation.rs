@@ -1,7 +1,7 @@
 //! Keeps one generation of a view running on this server, for as long as the catalog wants it.
 use super::{
     awaited_moment::AwaitedMoment, launch::launch, losses, stall_watch::StallWatch, ticks,
-    trimming::keep_trimming,
+    trimming::keep_trimming, turn_file,
 };
 use crate::views::{
     context::{ViewContext, namespace},
@@ -502,6 +502,7 @@ impl Generation {
 
     async fn delete_state(&self) {
         self.context.services.storage.remove(&namespace(&self.view));
+        turn_file::remove(&self.context, &self.view);
         let id = &self.application_id;
         if let Err(error) = Box::pin(retire(&self.context, id)).await {
             tracing::warn!("the group and the topics of {id} are still there: {error}");

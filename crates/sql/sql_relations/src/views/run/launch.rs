@@ -1,5 +1,5 @@
 //! Starts the application of one generation on this server.
-use super::source_starts::start_offsets;
+use super::{source_starts::start_offsets, turn_file::TurnFile};
 use crate::views::{
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
     inputs::{
@@ -8,6 +8,7 @@ use crate::views::{
         optional_columns::OptionalColumns,
         output_limits,
         rejected_records::rejection_job,
+        row_limits,
         skip_choice::{connector_choice, skip_check, skip_choice, source_names},
         table_source::table_source,
         topic_source::{TopicDecoder, UndeclaredRows},
@@ -79,6 +80,7 @@ pub(crate) async fn launch(
     context.commands.look_for_confirmation().await;
 
     let mut settings = settings(context, view)?;
+    let turn_file = TurnFile::open(context, view)?;
     let mut job = job(
         context,
         view,
@@ -90,6 +92,7 @@ pub(crate) async fn launch(
     )?;
     job.latest_branch_start = Arc::clone(latest_branch_start);
     job.limits = limits;
+    job.turn_log = Arc::new(turn_file);
     if let Destination::Sink(sink) = &mut job.destination {
         sink.is_draining = wanted.is_draining;
         sink.request_admission = view.plan.emits().then(|| admission_check(context, wanted));
@@ -145,6 +148,7 @@ fn job(
         .as_ref()
         .map(|it| wait.around(it));
 
+    let row_limits = row_limits::of_generation(context, view);
     let mut sources = Vec::new();
     for (source_index, (source, extent)) in view.sources.iter().zip(&view.extents).enumerate() {
         let format = match source {
@@ -200,7 +204,7 @@ fn job(
                     source: RecordSource::clone(source),
                     plan: view.plan.clone(),
                     source_index,
-                    max_memory_bytes: context.max_memory_bytes,
+                    row_limits,
                     partitions: extent.ends.len(),
                     registry: registry.clone(),
                     wait: Arc::clone(wait),
@@ -242,10 +246,11 @@ fn job(
         _ => None,
     };
     let earlier = revision.map(|revision| {
-        let earlier = Definition {
+        let mut earlier = Definition {
             max_state_bytes: view.max_state_bytes,
             ..revision.earlier.clone()
         };
+        earlier.history.limits = view.history.limits;
         job(
             context,
             &earlier,
@@ -299,7 +304,8 @@ fn job(
         ticks: Arc::clone(&context.relay.ticks),
         epoch_rate: Arc::clone(&context.epoch_rate),
         backlogs: Arc::clone(&context.backlogs),
-        max_memory_bytes: context.max_memory_bytes,
+        row_limits,
+        turn_log: Arc::new(TurnFile::detached(view)),
     })
 }
 

@@ -138,7 +138,8 @@ fn copy_rows(
 }
 
 fn with_size_hint(error: Error) -> Error {
-    if error.code() != SqlState::OUT_OF_MEMORY {
+    let code = error.code();
+    if code != SqlState::OUT_OF_MEMORY && code != SqlState::PROGRAM_LIMIT_EXCEEDED {
         return error;
     }
     error.with_hint(

@@ -1,5 +1,6 @@
 //! Defines a generation that emits events, and provides the topics for those and for dead letters.
 use super::{ViewCreator, dry_run::sketch, kind_of, topic_partitions};
+use crate::views::inputs::row_limits;
 use crate::views::{context::MAX_RECORD_BYTES, run::losses};
 use host::random_seed;
 use query::{Error, Result, SqlState};
@@ -104,7 +105,11 @@ impl ViewCreator<'_> {
 
         let now = self.context.environment.now().unsigned_abs();
         let generation = now.max(previous.as_ref().map_or(0, |it| it.marker_generation()) + 1);
-        let next = Definition {
+        let limits = match (&revised, &previous) {
+            (Some(_), Some(previous)) => previous.history.limits,
+            _ => row_limits::for_new_generation(self.context).await,
+        };
+        let mut next = Definition {
             id: previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone()),
             generation,
             layout: generation,
@@ -114,6 +119,7 @@ impl ViewCreator<'_> {
             kind,
             ..sketch(new)?
         };
+        next.history.limits = limits;
         Ok(match revised {
             Some(kept) => Definition {
                 generation: kept.generation,

@@ -1,5 +1,6 @@
 //! Tries a graft on the result that it replaces. A row that failed in it could never come back.
 use super::ViewCreator;
+use crate::views::inputs::row_limits;
 use incremental::{Screen, ViewPlan, decode_row};
 use query::{Error, Result};
 use sql_catalog::catalog::{definition::Definition, errors::system_error};
@@ -26,7 +27,8 @@ impl ViewCreator<'_> {
         previous: &Definition,
         plan: &ViewPlan,
     ) -> Result<Option<Error>> {
-        let screen = Screen::of_earlier_result(plan, self.context.max_memory_bytes);
+        let limits = row_limits::of_generation(self.context, previous);
+        let screen = Screen::of_earlier_result(plan, limits);
         let Some(mut screen) = screen else {
             return Ok(None);
         };
