@@ -132,6 +132,7 @@ impl HttpQuery {
     }
 
     fn open(&self, text: &str, purpose: AdHocPurpose) -> Result<(Vec<Column>, Option<Cursor>)> {
+        self.control.reserve_for_text(text.len())?;
         let mut execution = Execution::new(
             Arc::clone(&self.runner),
             self.access.clone(),

@@ -32,6 +32,16 @@ pub trait Backend {
     /// Starts the timers of a statement. `timeout` is the session's `statement_timeout`.
     fn start_statement(&mut self, timeout: Option<Duration>) -> Result<()>;
 
+    /// Waits until there is memory to parse and plan a text of this length.
+    fn reserve_for_text(&mut self, _length: usize) -> Result<()> {
+        Ok(())
+    }
+
+    /// Fails unless the connection may keep prepared statements and portals of this total size.
+    fn keep_prepared(&mut self, _bytes: usize) -> Result<()> {
+        Ok(())
+    }
+
     /// Returns the tables for one execution of a query.
     fn database(&mut self) -> Result<Arc<dyn Database>>;
 

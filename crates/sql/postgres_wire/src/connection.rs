@@ -22,6 +22,8 @@ use std::{fmt, time::Duration};
 
 const MAX_STARTUP_BYTES: usize = 10_000;
 pub(crate) const MAX_MESSAGE_BYTES: usize = 16 << 20;
+/// Every connection may gather so much without asking for memory.
+const SMALL_INPUT_BYTES: usize = 512 << 10;
 /// Output is sent when it has this size.
 const BUFFER_BYTES: usize = 32 << 10;
 
@@ -100,6 +102,30 @@ impl Connection {
             self.phase = Phase::Closed;
         }
         next
+    }
+
+    /// Returns how many bytes it may gather before it can handle them, unless those are few. The
+    /// answer stays the same throughout a message or a `COPY`.
+    pub fn expected_input_bytes(&self) -> Option<usize> {
+        let Phase::Open(session) = &self.phase else {
+            return None;
+        };
+        let length = self.input.get(1..).and_then(<[u8]>::first_chunk);
+        let message_bytes = length.map_or(0, |it| u32::from_be_bytes(*it) as usize);
+
+        match &session.copy_in {
+            Some(copy) => (copy.data.len() + message_bytes > SMALL_INPUT_BYTES)
+                .then_some(write::MAX_COPY_BYTES + MAX_MESSAGE_BYTES),
+            None => (message_bytes > SMALL_INPUT_BYTES).then_some(message_bytes),
+        }
+    }
+
+    /// Returns the size of its prepared statements and portals.
+    pub fn prepared_bytes(&self) -> usize {
+        match &self.phase {
+            Phase::Open(session) => session.prepared_bytes(),
+            _ => 0,
+        }
     }
 
     /// Whether it has a transaction or a cursor, which a silent client must not keep for ever.

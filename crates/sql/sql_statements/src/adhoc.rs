@@ -25,3 +25,4 @@ mod topic_ends;
 mod topic_read;
 pub(crate) mod topic_table;
 pub(crate) mod user_commits;
+mod work_memory;

@@ -9,6 +9,7 @@
 mod access;
 mod deployments;
 mod load;
+mod memory;
 mod messages;
 mod modules;
 mod page;
@@ -60,6 +61,8 @@ const DELIMITED: &str = "application/vnd.ksqlapi.delimited.v1";
 const MAX_BODY_BYTES: usize = 16 << 20;
 /// Maximum length of a line of `/inserts-stream`.
 const MAX_ROW_BYTES: usize = 1 << 20;
+/// Their handlers read a body of any length line by line.
+const STREAMING_PATHS: [&str; 2] = ["/inserts-stream", load::PATH];
 /// Acknowledgements that wait for a client.
 const MAX_PENDING_ACKS: usize = 100;
 
@@ -102,7 +105,7 @@ fn options(server: &Server) -> web::ServerOptions {
     let setting = |name| server.components.engine.setting(name).unwrap_or_default();
     let mut options = web::ServerOptions::new("SQL");
     options.max_body_bytes = MAX_BODY_BYTES;
-    options.streaming_paths = vec!["/inserts-stream", load::PATH];
+    options.streaming_paths = STREAMING_PATHS.to_vec();
 
     // Whoever has bound the listener reports an invalid address.
     for name in ["listeners", "ksql.advertised.listener"] {
@@ -184,6 +187,7 @@ fn router(server: Server) -> Routes {
     routes().map(|router| {
         router
             .fallback(unknown)
+            .layer(middleware::from_fn(memory::reserve_for_statements))
             .layer(middleware::from_fn(respond_despite_panic))
             .with_state(server)
     })

@@ -5,6 +5,7 @@ use ksql_plan::{
     text::{Error, WindowShape, parse_window},
 };
 use sql_catalog::engine::{Session, find_setting};
+use sql_runtime::runtime::services::state_memory_bytes;
 
 const BUDGET: &str = "mainstem.sql.state.memory.bytes";
 /// What a changed window takes until it is committed.
@@ -37,12 +38,10 @@ impl KsqlPlanner<'_> {
 
     /// Returns how many bytes of records a push query reads ahead of its client, in each of its buffers.
     pub(crate) fn push_buffer_bytes(&self) -> usize {
-        let number = |name| {
-            self.engine
-                .number::<usize>(&Session::default(), name)
-                .unwrap_or(1)
-                .max(1)
-        };
-        (number(BUDGET) / number("ksql.max.push.queries") / 4).clamp(64 << 10, 16 << 20)
+        let query_count: Option<usize> = self
+            .engine
+            .number(&Session::default(), "ksql.max.push.queries");
+        (state_memory_bytes(self.engine) / query_count.unwrap_or(1).max(1) / 4)
+            .clamp(64 << 10, 16 << 20)
     }
 }

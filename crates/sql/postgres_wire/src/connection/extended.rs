@@ -14,6 +14,9 @@ use bytes::BufMut;
 use query::{Error, Result, SqlState, Type, Value};
 use std::rc::Rc;
 
+/// So many bytes of parameters take at most the memory of one byte of a statement's text.
+const VALUES_PER_PLAN: usize = 8;
+const SMALL_PREPARED_BYTES: usize = 256 << 10;
 const MAX_STATEMENTS: usize = 2000;
 
 impl Session {
@@ -66,6 +69,7 @@ impl Session {
             )?;
         }
 
+        self.keep_prepared(name, statement.size_bytes, link)?;
         self.statements.insert(name.to_owned(), Rc::new(statement));
         link.output.message(b'1', &[]);
         Ok(())
@@ -78,6 +82,8 @@ impl Session {
         let statement = self.statement(body.string()?)?;
         self.check_not_failed(&statement.command)?;
 
+        link.backend
+            .reserve_for_text(size_bytes / VALUES_PER_PLAN)?;
         let parameters = self.read_parameters(body, &statement.parameters)?;
         let formats = body.formats()?;
         body.end()?;
@@ -88,9 +94,24 @@ impl Session {
         self.revalidate(&statement, link)?;
         let mut portal = self.new_portal(statement, parameters, formats);
         portal.size_bytes += size_bytes;
+        self.keep_prepared(name, portal.size_bytes, link)?;
         self.add_portal(name, portal)?;
         link.output.message(b'2', &[]);
         Ok(())
+    }
+
+    /// Asks for room for a further statement or portal. Small unnamed ones replace each other.
+    fn keep_prepared(&self, name: &str, bytes: usize, link: &mut Link<'_>) -> Result<()> {
+        if name.is_empty() && bytes <= SMALL_PREPARED_BYTES {
+            return Ok(());
+        }
+        link.backend.keep_prepared(self.prepared_bytes() + bytes)
+    }
+
+    pub(super) fn prepared_bytes(&self) -> usize {
+        let statements = self.statements.values().map(|it| it.size_bytes);
+        let portals = self.portals.values().map(|it| it.size_bytes);
+        statements.chain(portals).sum()
     }
 
     fn read_parameters(&self, body: &mut Reader<'_>, types: &[Type]) -> Result<Vec<Value>> {

@@ -69,6 +69,7 @@ impl Session {
         link: &mut Link<'_>,
     ) -> Result<PreparedStatement> {
         let size_bytes = tokens.text.len() - tokens.offset;
+        link.backend.reserve_for_text(size_bytes)?;
         let (command, body) = command::parse(tokens)?;
         self.check_not_failed(&command)?;
         let plan = Plan::None;

@@ -19,12 +19,12 @@ use bytes::BufMut;
 use query::{Error, Result, SqlState, Type, quote_identifier, write::WriteResult};
 use std::rc::Rc;
 
-const MAX_COPY_BYTES: usize = 32 << 20;
+pub(super) const MAX_COPY_BYTES: usize = 32 << 20;
 
 /// A `COPY FROM` that waits for its data.
 pub(super) struct CopyIn {
     statement: Rc<PreparedStatement>,
-    data: Vec<u8>,
+    pub data: Vec<u8>,
     /// Whether a simple query has started it, so that no Sync will follow.
     pub is_simple: bool,
 }
@@ -89,6 +89,7 @@ impl Session {
     ) -> Result<WriteResult> {
         self.check_not_read_only()?;
         self.context = None;
+        link.backend.reserve_for_text(statement.text.len())?;
 
         // As in PostgreSQL, all statements before ReadyForQuery are one transaction. The backend
         // can repeat only one that is alone in it.

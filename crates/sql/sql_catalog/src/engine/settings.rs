@@ -164,8 +164,8 @@ settings! {
     File "mainstem.postgres.user.max.connections": COUNT, "", "Maximum number of such sessions of one user.";
     File "mainstem.sql.adhoc.max.read.bytes": Type::Integer(1, i64::MAX as u64), "17179869184",
         "Maximum size of the keys and values that one ad-hoc query reads.";
-    File "mainstem.sql.adhoc.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
-        "Memory budget of one ad-hoc query.";
+    File "mainstem.sql.adhoc.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "",
+        "Memory budget of one statement, and of one row or group of a new view. If empty, it follows the memory of the process.";
     File "mainstem.sql.adhoc.scan.workers": Type::Integer(0, 4096), "",
         "Number of further threads that decode records for all ad-hoc queries. If empty, one less than the processors, or than `mainstem.sql.adhoc.threads` if that is set lower; 0 on one or two processors.";
     File "mainstem.sql.adhoc.spill.dir": Type::Text, "",
@@ -186,7 +186,7 @@ settings! {
         "Memory budget of the expressions of one row. It must be equal on all servers.";
     File "mainstem.wasm.fuel": Type::Integer(1000, i64::MAX as u64), "100000000", "Fuel for one call of a function in WebAssembly. An instruction takes about one unit.";
     File "mainstem.wasm.instance.memory.bytes": Type::Integer(1 << 16, i64::MAX as u64), "67108864", "Maximum memory of one instance of a module.";
-    File "mainstem.wasm.memory.bytes": Type::Integer(1 << 16, i64::MAX as u64), "536870912", "Memory budget of all instances in this process.";
+    File "mainstem.wasm.memory.bytes": Type::Integer(1 << 16, i64::MAX as u64), "", "Memory budget of all instances in this process. If empty, it follows the memory of the process.";
     Session "mainstem.sql.dialect": Type::Dialect, "",
         "The dialect of the statements that both have: `postgres` or `ksql`. If empty, it is `ksql` for ksqlDB's REST clients, and `postgres` everywhere else.";
     Session "mainstem.sql.fail.on.gap": Type::Boolean, "",
@@ -203,10 +203,10 @@ settings! {
     File "mainstem.sql.secrets.dir": Type::Text, "",
         "Directory of the files that a webhook can name as `SECRET 'file:PATH:KEY'` or `SECRET 'file:NAME'`. If empty, there are none.";
     File "mainstem.sql.select.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "",
-        "Memory for the rows that all push and pull queries keep. If empty, half of what the process may use.";
+        "Memory for the rows that all push and pull queries keep. If empty, it follows the memory of the process.";
     Session "mainstem.sql.skip.failed.rows": Type::Boolean, "false", "Whether a persistent query skips the row of a stream whose filter or projection fails, and sends its record to the dead letter queue. Otherwise the value is NULL.";
-    File "mainstem.sql.state.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
-        "Memory budget of the state of all queries together.";
+    File "mainstem.sql.state.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "",
+        "Memory budget of the state of all queries together. If empty, it follows the memory of the process.";
     File "mainstem.sql.state.min.free.bytes": COUNT, "",
         "Free space that materialized views leave on the disk of `state.dir`. A view that would take it stops. If empty, 64 MiB, or 5% of the disk if that is less.";
     Session "mainstem.sql.state.retention.ms": Type::Limit, "",

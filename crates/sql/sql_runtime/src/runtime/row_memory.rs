@@ -4,7 +4,11 @@
 //! With a limit for users, it is a tree: each user has a share, and all of these lie in one share
 //! that leaves a reserve for administrators.
 use crate::{request::failure::Failure, rights::access::Access};
-use host::{files::OsFileSystem, machine};
+use host::{
+    files::OsFileSystem,
+    machine,
+    memory::{Part, Pool},
+};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
@@ -32,9 +36,9 @@ pub struct MemoryShares {
 }
 
 impl MemoryShares {
-    pub(crate) fn new(configured_limit: Option<usize>, user_percent: Option<usize>) -> Self {
+    pub(crate) fn new(size: Size, user_percent: Option<usize>) -> Self {
         let whole = Arc::new(RowMemory {
-            configured_limit,
+            size,
             percent: 100,
             parent: None,
             used: AtomicUsize::new(0),
@@ -67,11 +71,20 @@ impl MemoryShares {
     }
 }
 
+/// What decides the size of the whole memory.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Size {
+    Written(usize),
+    /// What the pool has for statements. One with a written budget must fit, too.
+    OfPool {
+        statement_bytes: Option<usize>,
+    },
+}
+
 /// The whole memory, or a share of it.
 #[derive(Debug)]
 pub struct RowMemory {
-    /// The size of the whole memory.
-    configured_limit: Option<usize>,
+    size: Size,
     /// How much of the whole memory this may use.
     percent: usize,
     /// Whatever this uses counts there, too.
@@ -82,7 +95,7 @@ pub struct RowMemory {
 impl RowMemory {
     fn share(self: &Arc<Self>, percent: usize) -> Arc<Self> {
         Arc::new(Self {
-            configured_limit: self.configured_limit,
+            size: self.size,
             percent,
             parent: Some(Arc::clone(self)),
             used: AtomicUsize::new(0),
@@ -141,11 +154,16 @@ impl RowMemory {
     /// The limits of a process can change while it runs. Stacks and the allocator map much that
     /// they never use.
     pub fn limit(&self) -> usize {
-        self.configured_limit.unwrap_or_else(|| {
-            let of_mappings = machine::mapping_limit(&OsFileSystem).unwrap_or(u64::MAX) / 6;
-            usize::try_from(of_mappings.min(machine::memory(&OsFileSystem) / 2))
-                .unwrap_or(usize::MAX)
-        })
+        let statement_bytes = match self.size {
+            Size::Written(bytes) => return bytes,
+            Size::OfPool { statement_bytes } => statement_bytes.unwrap_or(0),
+        };
+
+        let budget = Pool::process().budget();
+        let of_pool = budget.of(Part::Statements) + budget.of(Part::SmallStatements);
+        let of_mappings = machine::mapping_limit(&OsFileSystem).unwrap_or(u64::MAX) / 6;
+        let wanted = of_pool.max(statement_bytes.saturating_mul(2));
+        wanted.min(usize::try_from(of_mappings).unwrap_or(usize::MAX))
     }
 }
 
@@ -158,6 +176,12 @@ pub struct Reservation {
 }
 
 impl Reservation {
+    /// Whether [`Self::resize`] would take more memory for this size.
+    #[inline]
+    pub fn must_grow_for(&self, bytes: usize) -> bool {
+        bytes >= self.bytes + UNIT_BYTES
+    }
+
     /// Returns `false`, and changes nothing, if there is no room.
     #[inline]
     pub fn resize(&mut self, memory: &Arc<RowMemory>, bytes: usize) -> bool {
@@ -196,7 +220,7 @@ mod tests {
 
     #[test]
     fn users_leave_room_for_each_other_and_for_administrators() {
-        let shares = MemoryShares::new(Some(10 * UNIT_BYTES), Some(50));
+        let shares = MemoryShares::new(Size::Written(10 * UNIT_BYTES), Some(50));
         let user = |name: &str| shares.of_user(name.to_owned(), 50);
         let take = |memory: &Arc<RowMemory>, units: usize| {
             let mut reservation = Reservation::default();

@@ -1,9 +1,10 @@
 //! What the views and the queries of a server share.
 use super::{
-    row_memory::{self, MemoryShares},
+    row_memory::{self, MemoryShares, Size},
     storage::{Location, Storage},
 };
 use crate::context::environment::Environment;
+use host::memory::{Part, Pool};
 use row_formats::findings::RunningFindings;
 use sql_catalog::engine::{Engine, Session, find_setting};
 use std::sync::Arc;
@@ -27,23 +28,32 @@ impl Services {
             (None, Some(_)) => Location::Default,
             (None, None) => Location::Memory,
         };
-        let memory = engine
-            .number(&Session::default(), "mainstem.sql.state.memory.bytes")
-            .unwrap_or_default();
+        let number = |name| engine.number(&Session::default(), name);
+        let row_memory = match number(row_memory::SETTING) {
+            Some(bytes) => Size::Written(bytes),
+            None => Size::OfPool {
+                statement_bytes: number("mainstem.sql.adhoc.memory.bytes"),
+            },
+        };
+        let memory = state_memory_bytes(engine) as u64;
         let cluster_id = environment.cluster.id().await.unwrap_or_default();
         let listener = setting("ksql.advertised.listener").or_else(|| setting("listeners"));
 
         Self {
-            row_memory: MemoryShares::new(
-                engine.number(&Session::default(), row_memory::SETTING),
-                engine.number(&Session::default(), row_memory::USER_SETTING),
-            ),
+            row_memory: MemoryShares::new(row_memory, number(row_memory::USER_SETTING)),
             storage: Arc::new(Storage::new(location, service, cluster_id, memory)),
 
             source_findings: RunningFindings::default(),
             address: listener.and_then(address),
         }
     }
+}
+
+/// Returns the memory for the state of all queries and views.
+pub fn state_memory_bytes(engine: &Engine) -> usize {
+    engine
+        .number(&Session::default(), "mainstem.sql.state.memory.bytes")
+        .unwrap_or_else(|| Pool::process().budget().of(Part::State))
 }
 
 fn address(listeners: &str) -> Option<streams::Host> {

@@ -3,7 +3,9 @@
 use super::{
     limits::AdHocLimits,
     read_versions::{ReadTarget, ReadVerdict, ReadVersions, Version},
+    work_memory::{Demand, WorkMemory},
 };
+use host::memory::{Lease, Part};
 use parking_lot::Mutex;
 use postgres_wire::{QueryProgress, codes};
 use query::{Error, Result, SqlState};
@@ -39,6 +41,9 @@ use tokio::{
 };
 use web::{Denial, StatusCode};
 
+/// The tokens, the tree and the plan of a list of digits take so much for each byte of its text.
+pub const PLAN_BYTES_PER_CHARACTER: usize = 256;
+
 /// A statement needs no turn for so long, and then keeps each turn for so long.
 const TIME_SLICE: Duration = Duration::from_millis(10);
 /// How soon a waiting statement notices that it must end.
@@ -71,6 +76,7 @@ pub struct Control {
     timers: Mutex<Timers>,
     turns: Arc<Semaphore>,
     turn: Mutex<Option<(OwnedSemaphorePermit, Instant)>>,
+    memory: WorkMemory,
     /// The number of unreadable records that the client has not been told of, and why the first one
     /// is.
     skipped: Mutex<Option<(u64, String)>>,
@@ -135,6 +141,7 @@ impl Control {
             timers,
             turns,
             turn: Mutex::default(),
+            memory: WorkMemory::new(limits),
             skipped: Mutex::default(),
             cut_fractions: Mutex::default(),
             misfits: Mutex::default(),
@@ -240,11 +247,13 @@ impl Control {
     ) -> Result<T> {
         let mut future = pin!(future);
         let waker = WAKER.with(Waker::clone);
+        let mut stall = None;
         loop {
             if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
                 return Ok(result);
             }
             self.end_turn();
+            stall.get_or_insert_with(|| self.memory.begin_stall(&self.runtime));
             thread::park_timeout(CHECK_INTERVAL);
             check()?;
         }
@@ -272,6 +281,7 @@ impl Control {
 
             let timeout = self.timers.lock().timeout.unwrap_or(Duration::MAX);
             self.end_turn();
+            self.release_memory();
             thread::park_timeout(remaining.min(timeout.saturating_sub(run_time)));
         }
     }
@@ -307,6 +317,42 @@ impl Control {
     /// [`wait`](Self::wait).
     pub fn end_turn(&self) {
         self.turn.lock().take();
+    }
+
+    /// Runs a call that may block for a client. If that takes long, others get the memory's turn.
+    pub fn block<T>(&self, call: impl FnOnce() -> T) -> T {
+        self.end_turn();
+        let _stall = self.memory.begin_stall(&self.runtime);
+        call()
+    }
+
+    /// Blocks until there is memory to parse and plan a text of this length.
+    pub fn reserve_for_text(&self, length: usize) -> Result<()> {
+        let bytes = length.saturating_mul(PLAN_BYTES_PER_CHARACTER);
+        self.reserve(Demand::Plan(bytes), &|| self.check())
+    }
+
+    /// Blocks until the process has this memory for the statement.
+    pub(super) fn reserve(
+        &self,
+        demand: Demand,
+        check: &dyn Fn() -> Result<Duration>,
+    ) -> Result<()> {
+        if self.memory.try_cover(demand)? {
+            return Ok(());
+        }
+        self.wait_checking(self.memory.next_turn(), check)?
+    }
+
+    /// Blocks until there is memory for a long message, which is about to arrive.
+    pub fn reserve_for_input(&self, bytes: usize) -> Result<Lease> {
+        self.start_statement(None);
+        self.wait(self.memory.lease(Part::PostgresInput, bytes))?
+    }
+
+    /// Lets others have the memory's turn. The thread must call it when its work is done for now.
+    pub fn release_memory(&self) {
+        self.memory.release();
     }
 
     pub(super) fn count_skipped(&self, count: u64, reason: &dyn Fn() -> String) {

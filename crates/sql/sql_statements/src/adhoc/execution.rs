@@ -23,6 +23,7 @@ use super::{
     runner::QueryRunner,
     sessions::SessionEntry,
     topic_ends::{TopicEnds, offset_count},
+    work_memory::Demand,
 };
 use copies::RelationIndex;
 use host::random_seed;
@@ -234,6 +235,15 @@ impl Execution {
         } else {
             Err(Error::new(SqlState::OUT_OF_MEMORY, memory.refusal()))
         }
+    }
+
+    /// The same for rows that it keeps. For many of those, it waits for a turn first.
+    fn reserve_in_turn(&self, reservation: &mut Reservation, bytes: usize) -> Result<()> {
+        if reservation.must_grow_for(bytes) {
+            self.control
+                .reserve(Demand::Rows(bytes), &|| self.check())?;
+        }
+        self.reserve(reservation, bytes)
     }
 
     fn read_request(&self) -> ReadRequest<'_> {
@@ -699,7 +709,7 @@ impl Database for Execution {
     }
 
     fn reserve_memory(&self, bytes: usize) -> Result<()> {
-        self.reserve(&mut self.memory.lock(), bytes)
+        self.reserve_in_turn(&mut self.memory.lock(), bytes)
     }
 
     fn spill_space(&self) -> Option<Arc<dyn SpillSpace>> {

@@ -40,11 +40,15 @@ pub async fn run(
         PostgresStatement::Write { text, .. } => text.clone(),
     };
 
-    let work = move |views: &mut ViewSession<'_>| match &statement {
-        PostgresStatement::Definition(request) => views
-            .run(request)
-            .and_then(|response| views.commit().map(|()| response)),
-        PostgresStatement::Write { verb, text } => write(views, *verb, text),
+    let length = text.len();
+    let work = move |views: &mut ViewSession<'_>| {
+        views.client.control.reserve_for_text(length)?;
+        match &statement {
+            PostgresStatement::Definition(request) => views
+                .run(request)
+                .and_then(|response| views.commit().map(|()| response)),
+            PostgresStatement::Write { verb, text } => write(views, *verb, text),
+        }
     };
     let (answer, control) = in_session(runner, access, session, work).await?;
     if !control.temporary_views.lock().is_empty() {
@@ -89,8 +93,11 @@ pub async fn in_session<T: Send + 'static>(
             client,
             edits: &mut Vec::new(),
         };
+        let outcome = work(&mut views);
+        views.client.control.release_memory();
+
         // It fails only if the client has left.
-        let _ = sender.try_send(work(&mut views));
+        let _ = sender.try_send(outcome);
     })?;
 
     let outcome = outcomes.recv().await.ok_or_else(internal_error)??;

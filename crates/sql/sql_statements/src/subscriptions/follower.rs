@@ -108,6 +108,7 @@ impl Follower {
     /// Sleeps until the next snapshot is due.
     pub(super) fn pause(&self, unchanged_for: Duration) -> Result<()> {
         self.control.end_turn();
+        self.control.release_memory();
         thread::sleep((unchanged_for / 4).clamp(MIN_PAUSE, MAX_PAUSE));
         self.check()
     }

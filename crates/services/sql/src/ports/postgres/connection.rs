@@ -5,6 +5,7 @@ use super::{
     views::StatementCall,
 };
 use crate::server::Server;
+use host::memory::{Lease, Part, Pool};
 use postgres_wire::{
     Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, SessionState,
     WriteDescription, WriteRequest, WriteTarget, codes,
@@ -12,7 +13,11 @@ use postgres_wire::{
 use query::{Error, Result, SqlState, Type, write::WriteResult};
 use sql_catalog::engine::{Session, object_changes::Edit};
 use sql_relations::relations::tables::transaction::TableTransaction;
-use sql_runtime::{request::failure::Failure, rights::access::Access};
+use sql_runtime::{
+    request::failure::Failure,
+    rights::access::Access,
+    runtime::row_memory::{Reservation, RowMemory},
+};
 use sql_statements::adhoc::{
     control::{Control, error_of},
     limits::TIMEOUT,
@@ -27,6 +32,8 @@ use web::{BlockingConnection, Credentials};
 
 const READ_BYTES: usize = 16 << 10;
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// A client that is silent for so long within a long message must not keep others from sending one.
+const MAX_INPUT_PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) struct ServerBackend {
     server: Server,
@@ -41,6 +48,15 @@ pub(super) struct ServerBackend {
     registration: Registration,
     principal: Option<String>,
     entry: Option<Arc<SessionEntry>>,
+    input_memory: Option<InputMemory>,
+    /// Set once its prepared statements and portals have been large enough to count.
+    prepared_memory: Option<(Arc<RowMemory>, Reservation)>,
+}
+
+/// The memory for the long message or the `COPY` that is arriving.
+struct InputMemory {
+    expected_bytes: usize,
+    _lease: Lease,
 }
 
 impl ServerBackend {
@@ -61,6 +77,8 @@ impl ServerBackend {
             registration,
             principal: None,
             entry: None,
+            input_memory: None,
+            prepared_memory: None,
         }
     }
 
@@ -94,8 +112,46 @@ impl ServerBackend {
             self.control.is_canceled.store(false, Relaxed);
             next = connection.receive(&buffer[..length], self);
             self.control.end_turn();
+            if let Err(error) = self.adjust_memory(connection) {
+                connection.abort(&error, self);
+                break;
+            }
         }
         Ok(())
+    }
+
+    /// Gives back what the connection no longer needs. Before more of a long message is read, it
+    /// waits for room for all of it, so that it never waits with a half.
+    fn adjust_memory(&mut self, connection: &Connection) -> Result<()> {
+        self.control.release_memory();
+        if self.prepared_memory.is_some() {
+            self.keep_prepared(connection.prepared_bytes())?;
+        }
+
+        let expected = connection.expected_input_bytes();
+        if expected != self.input_memory.as_ref().map(|it| it.expected_bytes) {
+            self.input_memory = None;
+            if let Some(expected_bytes) = expected {
+                self.input_memory = Some(InputMemory {
+                    expected_bytes,
+                    _lease: self.control.reserve_for_input(expected_bytes)?,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn check_input_pause(&self, pause: Duration) -> Result<()> {
+        let is_awaited = || Pool::process().usage(Part::PostgresInput).waiting > 0;
+        if self.input_memory.is_none() || pause < MAX_INPUT_PAUSE || !is_awaited() {
+            return Ok(());
+        }
+        let message = format!(
+            "the client has paused for {} seconds within a long message or COPY, while others \
+             wait for that memory",
+            pause.as_secs()
+        );
+        Err(Error::new(SqlState::OUT_OF_MEMORY, message))
     }
 
     fn wait_for_bytes(
@@ -104,7 +160,8 @@ impl ServerBackend {
         buffer: &mut [u8],
     ) -> io::Result<usize> {
         let since = Instant::now();
-        let timeout = connection.has_open_work().then_some(IDLE_CHECK_INTERVAL);
+        let holds_memory = connection.has_open_work() || self.input_memory.is_some();
+        let timeout = holds_memory.then_some(IDLE_CHECK_INTERVAL);
         loop {
             if let length @ 1.. = self.transport.receive(buffer, timeout)? {
                 return Ok(length);
@@ -115,7 +172,9 @@ impl ServerBackend {
                     format!("the cursor was idle for longer than {TIMEOUT}"),
                 ));
             }
-            if let Err(error) = connection.check_idle_time(since.elapsed()) {
+            let pause = since.elapsed();
+            let verdict = connection.check_idle_time(pause);
+            if let Err(error) = verdict.and_then(|()| self.check_input_pause(pause)) {
                 connection.abort(&error, self);
                 return Err(ErrorKind::TimedOut.into());
             }
@@ -163,9 +222,8 @@ async fn check_login(access: &Access) -> Result<User, Failure> {
 
 impl Backend for ServerBackend {
     fn send(&mut self, bytes: &[u8]) -> Result<()> {
-        self.control.end_turn();
-        self.transport
-            .send(bytes)
+        self.control
+            .block(|| self.transport.send(bytes))
             .map_err(|error| Error::new(codes::CONNECTION_FAILURE, error))
     }
 
@@ -249,6 +307,31 @@ impl Backend for ServerBackend {
         self.control.check().map(drop)
     }
 
+    fn reserve_for_text(&mut self, length: usize) -> Result<()> {
+        self.control.reserve_for_text(length)
+    }
+
+    fn keep_prepared(&mut self, bytes: usize) -> Result<()> {
+        if self.prepared_memory.is_none() && Reservation::default().must_grow_for(bytes) {
+            let server = self.for_user("statement");
+            let shares = &server.components.adhoc.service().services.row_memory;
+            let memory = self
+                .control
+                .wait(Box::pin(shares.of_caller(&server.access)))?
+                .map_err(|failure| error_of(&server.access, &failure))?;
+            self.prepared_memory = Some((memory, Reservation::default()));
+        }
+
+        let Some((memory, reservation)) = &mut self.prepared_memory else {
+            return Ok(());
+        };
+        if reservation.resize(memory, bytes) {
+            return Ok(());
+        }
+        Err(Error::new(SqlState::OUT_OF_MEMORY, memory.refusal())
+            .with_hint("Prepared statements count too. Close those that are no longer needed."))
+    }
+
     fn database(&mut self) -> Result<Arc<dyn Database>> {
         let reply = self.server.components.entrance.open_adhoc(
             self.for_user("query").access,
@@ -271,7 +354,10 @@ impl Backend for ServerBackend {
     }
 
     fn run(&mut self, statement: &str) -> Result<Rows> {
-        self.call().run(statement)
+        let rows = self.call().run(statement);
+        // The rows may never end.
+        self.control.release_memory();
+        rows
     }
 
     fn takes_write(&mut self, target: &WriteTarget) -> Result<bool> {

@@ -17,7 +17,7 @@ use sql_catalog::catalog::{
 use sql_relations::relations::sources::{
     secrets,
     webhook::{
-        body::{GzipError, decompressed, form_as_json, is_form},
+        body::{GzipError, decompressed, form_as_json, is_form, max_content_length},
         headers::{checkable, harmless},
         proof::SignedRequest,
         records_of,
@@ -30,6 +30,9 @@ use std::{sync::OnceLock, time::Duration};
 use tokio::time::timeout;
 use web::{Judgement, Operation};
 
+pub(super) const PATH_PREFIX: &str = "/sources/";
+/// The rows and records of a body take up to so much for each of its bytes.
+const MEMORY_PER_BYTE: usize = 16;
 /// Most senders give up after about this time, and try again.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -139,7 +142,14 @@ pub(super) async fn receive(
         content: OnceLock::new(),
     };
     let delivered = async {
+        let max_length = max_content_length(&delivery.body, webhook.max_body_bytes);
+        let reserved = super::memory::reserve(max_length * MEMORY_PER_BYTE).await;
+        let mut lease = reserved.map_err(Error::Request)?;
+
         delivery.authorize(view).await?;
+        if let Some(lease) = &mut lease {
+            lease.shrink_to(blocking(|| delivery.content())?.len() * MEMORY_PER_BYTE);
+        }
         delivery.write().await
     };
     let error = match Box::pin(delivered).await {

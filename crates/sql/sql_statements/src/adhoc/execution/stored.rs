@@ -123,7 +123,7 @@ impl Execution {
                 .with_hint("Commit fewer rows at a time, or raise the setting."));
         }
 
-        self.reserve(&mut memory.reservation, total)?;
+        self.reserve_in_turn(&mut memory.reservation, total)?;
         memory.bytes = total;
         Ok(())
     }

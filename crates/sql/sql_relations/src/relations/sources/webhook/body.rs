@@ -23,6 +23,18 @@ pub enum GzipError {
     TooLarge(usize),
 }
 
+/// Returns the most bytes that [`decompressed`] can return, without doing its work.
+pub fn max_content_length(body: &[u8], limit: usize) -> usize {
+    const MAX_GZIP_RATIO: usize = 1032;
+
+    let ratio = if body.starts_with(&GZIP_MAGIC) {
+        MAX_GZIP_RATIO
+    } else {
+        1
+    };
+    body.len().saturating_mul(ratio).min(limit)
+}
+
 /// Returns a body without its compression. It stops at the limit, however much would follow.
 pub fn decompressed(body: &Bytes, limit: usize) -> Result<Bytes, GzipError> {
     if !body.starts_with(&GZIP_MAGIC) {
