@@ -22,7 +22,10 @@ use crate::{
 };
 use cluster::Cluster;
 use database::{Database, Random, Update};
-use query::{Options, SqlState, Type, Value, Zone, algebra::Operation};
+use query::{
+    Options, SqlState, Type, Value, Zone,
+    algebra::{Operation, RowLimits},
+};
 
 const HOUR: i64 = 3_600_000_000;
 
@@ -258,7 +261,7 @@ fn a_change_costs_the_same_at_ten_times_the_size() {
 }
 
 #[test]
-fn a_group_or_partition_beyond_the_memory_limit_stops_the_subtask() {
+fn a_group_or_partition_beyond_a_limit_that_can_change_stops_the_subtask() {
     for sql in [
         "SELECT array_agg(n) FROM events",
         "SELECT rank() OVER (ORDER BY n) FROM events",
@@ -266,6 +269,49 @@ fn a_group_or_partition_beyond_the_memory_limit_stops_the_subtask() {
         let outcome = Cluster::new(&plan(sql, 1), None)
             .run_epoch(&[update("events", [0, 0], 0.0, 1 << 40)], 0);
         assert!(matches!(outcome, Err(Error::Limit(_))), "{sql}");
+    }
+}
+
+#[test]
+fn with_fixed_limits_too_large_a_value_is_an_error_that_goes_with_its_cause() {
+    let limits = RowLimits {
+        row_bytes: Some(10_000),
+        ..RowLimits::of_memory(100_000)
+    };
+    for (sql, n, copies) in [
+        ("SELECT id, repeat('x', n::int) FROM users", 20_000, 1),
+        ("SELECT id, repeat(chr(1), n::int) FROM users", 2_000, 1),
+        ("SELECT id, md5(repeat('x', n::int)) FROM users", 200_000, 1),
+        (
+            "SELECT id FROM users WHERE md5(repeat('x', n::int)) > ''",
+            200_000,
+            1,
+        ),
+        (
+            "SELECT string_agg(repeat('x', n::int), '') FROM users",
+            1_000,
+            20,
+        ),
+        ("SELECT array_agg(id) FROM users", 1, 5_000),
+    ] {
+        let large =
+            |weight| Vec::from_iter((1..=copies).map(|id| update("users", [id, n], 0.0, weight)));
+        let mut cluster = Cluster::with_limits(&plan(sql, 2), None, limits);
+        cluster
+            .run_epoch(&[update("users", [0, 3], 0.0, 1)], 0)
+            .unwrap();
+        let rows_before = cluster.rows.clone();
+
+        cluster.run_epoch(&large(1), 0).unwrap();
+        assert_eq!(
+            Vec::from_iter(cluster.failures.values()),
+            ["54000"],
+            "{sql}"
+        );
+
+        cluster.run_epoch(&large(-1), 0).unwrap();
+        assert!(cluster.failures.is_empty(), "{sql}");
+        assert_eq!(cluster.rows, rows_before, "{sql}");
     }
 }
 
