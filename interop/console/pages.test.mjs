@@ -493,6 +493,7 @@ const VIEWS = [
   ["connectors/default/demo_orders", "Tasks"],
   ["schemas/demo_orders-value", "Schema id"],
   ["brokers", "Controller quorum"],
+  ["brokers", "small_statements"],
   ["security?tab=quotas", "No quotas"],
 ];
 const SCREENS = [

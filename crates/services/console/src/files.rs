@@ -18,7 +18,8 @@ macro_rules! files {
 
 const FILES: &[(&str, &str)] = files! {
     "console/page/": [
-        "api.js" "app.js" "brokers/view.js" "connectors/connect.js" "connectors/connector.js"
+        "api.js" "app.js" "brokers/memory.js" "brokers/view.js"
+        "connectors/connect.js" "connectors/connector.js"
         "connectors/dead-letters.js" "connectors/form.js" "connectors/pasted.js" "connectors/view.js" "flow/graph.js"
         "flow/layout.js" "flow/load.js" "flow/view.js" "groups/columns.js" "groups/group.js" "groups/reset.js"
         "groups/view.js" "health.js" "login.js" "overview/demo.js" "overview/demo-parts.js" "overview/demo-statements.js" "overview/view.js" "records/browser.js" "records/controls.js"

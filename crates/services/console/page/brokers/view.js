@@ -2,13 +2,14 @@
 /** @import { Broker, Brokers, LogDir, Move, Part, Visit, Voter } from "../types.js" */
 /** @import { Tone } from "../ui/layout.js" */
 /** @import { Column } from "../ui/table.js" */
-import { explain, url } from "../api.js";
+import { explain, setup, url } from "../api.js";
 import { configsView } from "../topics/configs.js";
 import { fill, h } from "../ui/dom.js";
 import { UNKNOWN, bytes, count, duration } from "../ui/format.js";
 import { badge, card, figures, link, page, withCode } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table, numberColumn } from "../ui/table.js";
+import { memoryView } from "./memory.js";
 
 /** @param {Broker} broker */
 const sizeOf = ({ dirs }) =>
@@ -148,7 +149,13 @@ export function view(visit) {
     ({ topic, partition }) => `${topic} ${partition}`,
     "No partition is moving.",
   );
+  const memory = h("div", { hidden: true });
   const draw = (/** @type {Brokers} */ { brokers, quorum, moves }) => {
+    // Metrics need the same right as the quorum, and opening this page must cause no denial.
+    if (memory.hidden && setup.hasSql && !quorum.problem) {
+      fill(memory, memoryView(visit.signal));
+      memory.hidden = false;
+    }
     const serving = brokers.filter(({ isFenced }) => !isFenced).length;
     const leader = quorum.items.find(({ role }) => role === "Leader");
     numbers.update([
@@ -166,6 +173,7 @@ export function view(visit) {
     h("div", { class: "card" }, table.element),
     h("div", { class: "halves" }, voters.element, moving.element),
     versionsView(visit.signal),
+    memory,
   ];
   return page(["Brokers"], [], live(visit.signal, "api/brokers", draw, content, 5000));
 }
