@@ -122,6 +122,19 @@ pub(super) fn run_localhost(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn run_memory(session: &mut Session<'_>) -> Result<()> {
+    let tools = session.tools;
+    let mut python = python(tools);
+    let folders = [
+        packages(tools).join("python"),
+        pytest::packages(tools),
+        tools.python_packages(),
+    ];
+    python.env("PYTHONPATH", process::python_path(folders));
+    pytest::check(session, &mut python, "../memory/test_memory.py");
+    Ok(())
+}
+
 pub(super) fn run_superset(session: &mut Session<'_>) -> Result<()> {
     if provision::has_micromamba() {
         check(session, "test_superset.py");

@@ -956,6 +956,25 @@ const SUITES: &[Suite] = &[
         ..DEFAULTS
     },
     Suite {
+        name: "memory",
+        about: "the largest inputs of all entrances at once, under a limit of 512 MiB",
+        areas: &[Area {
+            covers: &[
+                "crates/services/sql",
+                "crates/sql/sql_statements",
+                "crates/sql/sql_views",
+                "crates/support/host",
+            ],
+            reads: &["interop/memory"],
+        }],
+        set: Set::All,
+        needs: &[Need::PostgresClients, Need::Pytest, Need::PythonClient],
+        minutes: 25,
+        run: postgres_clients::run_memory,
+        short_form: &["few", "metrics", "refused", "too_large_a_value"],
+        ..DEFAULTS
+    },
+    Suite {
         name: "views-random",
         about: "random materialized views, compared with a real PostgreSQL",
         areas: &[areas::POSTGRES_SQL, areas::FUNCTION_REFERENCE],

@@ -1,0 +1,254 @@
+"""Under a limit of 512 MiB, no input at any entrance ends the broker or disturbs its clients."""
+
+import gzip
+import json
+import signal
+from pathlib import Path
+
+import psycopg
+import pytest
+from container import LIMIT, MIB, Container, at_once
+
+from suitekit.processes import kill
+from suitekit.servers import until
+from suitekit.waiting import until_matches
+from suitekit.web import fetch, http
+
+LONGEST_LIST = 490_000
+
+
+@pytest.fixture(scope="module")
+def platform():
+    started = Container()
+    started.query("CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (7)")
+    yield started
+    started.stop()
+
+
+@pytest.fixture
+def node(platform):
+    if platform.process.poll() is not None:
+        platform.start()
+    with platform.neighbour():
+        yield platform
+
+
+def outcome(node, text):
+    """Returns the rows of a statement, or its error."""
+    try:
+        return node.query(text)
+    except psycopg.Error as error:
+        return f"{error.sqlstate}: {error}"
+
+
+def in_list(length):
+    return f"SELECT count(*) FROM users WHERE id IN ({','.join(['7'] * length)})"
+
+
+def post_until_accepted(url, body):
+    """A server without room for a body refuses it, and may close the connection. Clients retry."""
+    return until(lambda: (it := http("POST", url, body))[0] not in (0, 503) and it)
+
+
+def copy(node, table, text):
+    with node.connect() as connection, connection.cursor() as cursor:
+        with cursor.copy(f"COPY {table} FROM STDIN") as stream:
+            stream.write(text)
+        return cursor.rowcount
+
+
+def jobs(node, name, *percents):
+    """Adds records to a source, whose ids are their percentages."""
+    node.produce(name, (json.dumps({"percent": it}) for it in percents))
+    node.query(f"CREATE SOURCE IF NOT EXISTS {name} (percent int) FROM KAFKA")
+
+
+def test_metrics_show_budgets_that_fit_the_limit(node):
+    assert node.metric("mainstem_memory_limit_bytes") == LIMIT
+    assert LIMIT / 2 < node.metric("mainstem_memory_budget_bytes") < LIMIT
+
+
+@pytest.mark.parametrize(
+    ("copies", "length"), [(8, 60_000), (12, LONGEST_LIST)], ids=["few", "all"]
+)
+def test_long_lists_take_turns(node, copies, length):
+    assert at_once(copies, lambda _: outcome(node, in_list(length))) == [[(1,)]] * copies
+
+
+def test_largest_messages_take_turns(node):
+    text = f"SELECT length('{'x' * (16 * MIB - 100)}')"
+    assert at_once(12, lambda _: outcome(node, text)) == [[(16 * MIB - 100,)]] * 12
+
+
+def test_largest_parameters_take_turns(node):
+    array = "{" + "1," * 999_999 + "1}"
+    answers = at_once(20, lambda _: node.query("SELECT cardinality(%s::int[])", [array]))
+    assert answers == [[(1_000_000,)]] * 20
+
+
+@pytest.mark.parametrize(("copies", "rows"), [(4, 600), (16, 3000)], ids=["few", "all"])
+def test_sorts_take_turns(node, copies, rows):
+    text = f"""
+        SELECT max(place) FROM (
+            SELECT row_number() OVER (ORDER BY md5(n::text) || repeat('x', 60000)) AS place
+            FROM generate_series(1, {rows}) n) numbered"""
+    assert at_once(copies, lambda _: outcome(node, text)) == [[(rows,)]] * copies
+
+
+@pytest.mark.parametrize(("copies", "rows"), [(4, 1500), (16, 33_000)], ids=["few", "all"])
+def test_copies_take_turns(node, copies, rows):
+    tables = [f"part_{rows}_{it}" for it in range(4)]
+    for table in tables:
+        node.query(f"CREATE TABLE {table} (id int, note text)")
+    text = "".join(f"{it}\t{'n' * 900}\n" for it in range(rows))
+
+    assert at_once(copies, lambda it: copy(node, tables[it % 4], text)) == [rows] * copies
+
+
+def test_idle_connections_cannot_keep_more_than_the_pool_has(node):
+    refusals = []
+    connections = [node.connect() for _ in range(20)]
+    for connection in connections:
+        try:
+            connection.execute(f"SELECT length('{'x' * (7 * MIB)}')", prepare=True)
+        except psycopg.errors.OutOfMemory as error:
+            refusals.append(str(error))
+    for connection in connections:
+        connection.close()
+
+    assert refusals and "Prepared statements" in refusals[0]
+    until_matches(lambda: outcome(node, "SELECT length(repeat('x', 20000000))"), [(20_000_000,)])
+
+
+@pytest.mark.parametrize(
+    ("part", "path"), [("sql", ""), ("console", "/sql")], ids=["rest", "console"]
+)
+def test_long_lists_over_http_take_turns(node, part, path):
+    url = f"{node.addresses[part]}{path}/query-stream?adhoc=true"
+    body = json.dumps({"sql": in_list(LONGEST_LIST) + ";"}).encode()
+
+    for status, response in at_once(8, lambda _: post_until_accepted(url, body)):
+        assert (status, response.splitlines()[-1]) == (200, b"[1]")
+
+
+@pytest.mark.parametrize("encode", [bytes, gzip.compress], ids=["plain", "gzip"])
+def test_largest_webhook_bodies_take_turns(node, encode):
+    name = f"hook_{encode.__name__}"
+    node.query(f"CREATE SOURCE {name} (note text) FROM WEBHOOK (max_body_bytes = {16 * MIB})")
+    body = encode(json.dumps([{"note": "n" * 900}] * 18_000).encode())
+    url = f"{node.addresses['sql']}/sources/{name}"
+
+    assert at_once(16, lambda _: post_until_accepted(url, body)) == [(200, b'{"rows":18000}')] * 16
+
+
+def test_largest_values_of_views_and_sinks_take_turns(node):
+    jobs(node, "digests", 1)
+    query = "SELECT percent, length(repeat('#', percent)) AS bar FROM digests"
+    for it in range(8):
+        node.query(f"CREATE MATERIALIZED VIEW digest_{it} AS {query} WHERE percent <> -{it}")
+        node.query(f"CREATE SINK bars_{it} FROM ({query}) INTO KAFKA (topic = 'bars_{it}')")
+
+    largest = int(node.metric('mainstem_memory_budget_bytes{part="views"}')) - MIB
+    jobs(node, "digests", *range(largest - 5, largest))
+    for it in range(8):
+        for name in [f"digest_{it}", f"topics.bars_{it}"]:
+            text = f"SELECT count(*), max(bar) FROM {name}"
+            until_matches(lambda text=text: outcome(node, text), [(6, largest - 1)])
+
+
+def test_connectors_share_their_memory(node):
+    node.produce("large", (json.dumps("x" * 900_000) for _ in range(60)))
+    files = [node.data / f"large-{it}.txt" for it in range(12)]
+    for file in files:
+        settings = {
+            "connector.class": "FileStreamSink",
+            "topics": "large",
+            "file": str(file),
+            "value.converter": "org.apache.kafka.connect.storage.StringConverter",
+        }
+        fetch(f"{node.addresses['connect']}/connectors/{file.stem}/config", settings, "PUT")
+
+    for file in files:
+        until(lambda file=file: file.exists() and file.stat().st_size > 60 * 900_000)
+        fetch(f"{node.addresses['connect']}/connectors/{file.stem}", method="DELETE")
+        file.unlink()
+
+
+def test_input_past_a_limit_is_refused(node):
+    assert "mainstem.sql.adhoc.memory.bytes" in outcome(node, "SELECT repeat('x', 400000000)")
+    with pytest.raises(psycopg.errors.ProgramLimitExceeded, match="one COPY can have"):
+        copy(node, "users", "1\n" * (17 * MIB))
+
+    node.query("CREATE SOURCE small_hook (note text) FROM WEBHOOK")
+    bomb = gzip.compress(b" " * (64 * MIB), 1)
+    status, response = http("POST", f"{node.addresses['sql']}/sources/small_hook", bomb)
+    assert (status, b"max_body_bytes" in response) == (413, True)
+
+
+@pytest.mark.parametrize(
+    ("percent", "limit"), [(9_000_000, "a row would have"), (2_000_000_000, "bytes of memory")]
+)
+def test_too_large_a_value_is_an_error_of_its_record(node, percent, limit):
+    source = f"jobs_{percent}"
+    query = f"SELECT percent, repeat('#', percent) AS bar FROM {source}"
+    jobs(node, source, 40)
+    node.query(f"CREATE MATERIALIZED VIEW strict_{percent} AS {query}")
+    node.query(f"CREATE MATERIALIZED VIEW lax_{percent} WITH (on_error = 'skip') AS {query}")
+    jobs(node, source, percent, 5)
+
+    def read(view):
+        return outcome(node, f"SELECT percent FROM {view}_{percent} ORDER BY 1")
+
+    until_matches(lambda: read("lax"), [(5,), (40,)])
+    until_matches(lambda: read("strict"), f"in the record {source}-0@1")
+    assert limit in read("strict")
+
+    node.query(f"ALTER MATERIALIZED VIEW strict_{percent} SKIP RECORD '{source}-0@1'")
+    until_matches(lambda: read("strict"), [(5,), (40,)])
+
+
+def test_too_large_a_value_goes_with_its_cause(node):
+    node.query("CREATE TABLE lines (id int PRIMARY KEY, job text, width int)")
+    node.query("INSERT INTO lines VALUES (0, 'lint', 2)")
+    node.query("""
+        CREATE MATERIALIZED VIEW logs AS
+        SELECT job, string_agg(repeat('.', width), chr(10) ORDER BY id) AS log
+        FROM lines GROUP BY job""")
+
+    for rows, place in [
+        ("SELECT n, 'build', 90000 FROM generate_series(1, 100) n", "group (job = 'build')"),
+        ("VALUES (1, 'build', 2000000000)", "2000000000"),
+    ]:
+        node.query(f"INSERT INTO lines {rows}")
+        until_matches(lambda: outcome(node, "SELECT * FROM logs"), place)
+        node.query("DELETE FROM lines WHERE job = 'build'")
+        until_matches(lambda: outcome(node, "SELECT * FROM logs"), [("lint", "..")])
+
+
+def test_a_view_that_ends_the_process_twice_stays_stopped():
+    node = Container()
+    jobs(node, "heavy", 1)
+    node.query("CREATE MATERIALIZED VIEW total AS SELECT count(*) FROM heavy")
+    node.query("CREATE MATERIALIZED VIEW bars AS SELECT md5(repeat('#', percent)) FROM heavy")
+    jobs(node, "heavy", *range(20_000_000, 20_002_000))
+
+    def is_frozen_in_turn(deaths):
+        node.process.send_signal(signal.SIGSTOP)
+        until(lambda: "stopped" in Path(f"/proc/{node.process.pid}/status").read_text())
+        if any(f'"deaths":{deaths}' in it.read_text() for it in node.data.glob("**/*.turns/*")):
+            return True
+        node.process.send_signal(signal.SIGCONT)
+        return False
+
+    for deaths in range(2):
+        until(lambda deaths=deaths: is_frozen_in_turn(deaths))
+        kill(node.process)
+        node.start()
+
+    with node.neighbour():
+        until_matches(lambda: outcome(node, "SHOW MATERIALIZED VIEW bars"), "has ended 2 times")
+        until_matches(lambda: outcome(node, "SELECT * FROM total"), [(2001,)])
+
+        node.query("CREATE OR REPLACE MATERIALIZED VIEW bars AS SELECT percent FROM heavy")
+        assert node.query("SELECT count(*) FROM bars") == [(2001,)]
+    node.stop()
