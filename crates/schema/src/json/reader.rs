@@ -192,21 +192,35 @@ impl<'a> Reader<'a> {
     pub fn skip(&mut self) -> Result<Range<usize>> {
         self.peek();
         let start = self.position;
+
+        // The skipper checks no UTF-8, and needs the comma or the bracket after a member.
+        if self.text.is_some()
+            && self.depth > 0
+            && let Some(rest) = Skipper::new(self.dialect, self.depth).value(self.rest())
+        {
+            self.position = self.bytes.len() - rest.len();
+        } else {
+            self.skip_tokens()?;
+        }
+        Ok(start..self.position)
+    }
+
+    fn skip_tokens(&mut self) -> Result<()> {
         let mut first = true;
         match self.token()? {
             Token::Array => {
                 while self.element(&mut first)? {
-                    self.skip()?;
+                    self.skip_tokens()?;
                 }
             }
             Token::Object => {
                 while self.key(&mut first)?.is_some() {
-                    self.skip()?;
+                    self.skip_tokens()?;
                 }
             }
             _ => {}
         }
-        Ok(start..self.position)
+        Ok(())
     }
 
     /// Passes over the value of a member in text, and perhaps over further members that are not
@@ -215,7 +229,7 @@ impl<'a> Reader<'a> {
     pub(super) fn skip_members(&mut self, wanted: &NameFilter) -> Result<()> {
         debug_assert!(self.text.is_some(), "the skipper does not check UTF-8");
         let Some(rest) = Skipper::new(self.dialect, self.depth).members(self.rest(), wanted) else {
-            return self.skip().map(drop);
+            return self.skip_tokens();
         };
         self.position = self.bytes.len() - rest.len();
         Ok(())

@@ -43,7 +43,7 @@ impl Skipper {
 
     /// Passes over a value that a comma or a closing bracket follows.
     #[inline(always)]
-    fn value(self, bytes: &[u8]) -> Option<&[u8]> {
+    pub(super) fn value(self, bytes: &[u8]) -> Option<&[u8]> {
         let bytes = without_blank(bytes);
         let rest = match bytes {
             [b'"', content @ ..] => string(content)?,

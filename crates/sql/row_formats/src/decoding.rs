@@ -1,8 +1,7 @@
 //! Turns the records of a topic into rows with PostgreSQL's types.
 //!
-//! Queries, materialized views, subscriptions and webhooks share one `decoder`. It builds only the
-//! values that its reader wants, but checks all columns, so that readers agree on which records are
-//! bad.
+//! Queries, materialized views, subscriptions and webhooks share one `decoder`. It checks the syntax of a
+//! whole record, and builds only the values that its reader wants.
 //!
 //! The decoder opens a key or a value with a `part_reader`. JSON is scanned by the names of its
 //! members, and Avro and Protobuf by their `writer_schema`. `cells` then applies the columns' rules.

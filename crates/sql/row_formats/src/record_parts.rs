@@ -29,20 +29,52 @@ impl<'a> RawJson<'a> {
         text: &'a str,
         mut visit: impl FnMut(Cow<'a, str>, Self),
     ) -> Result<Self, json::Error> {
+        Self::scan_with_documents(text, |_| false, |name, value, _| visit(name, value))
+    }
+
+    /// Like [`Self::scan`]. An array or an object whose name `is_document` becomes a `jsonb` in the
+    /// same pass, unless that type cannot hold it.
+    #[inline]
+    pub(crate) fn scan_with_documents(
+        text: &'a str,
+        is_document: impl Fn(&str) -> bool,
+        mut visit: impl FnMut(Cow<'a, str>, Self, Option<query::Json>),
+    ) -> Result<Self, json::Error> {
         let mut reader = Reader::from_text(text, &Dialect::SQL);
-        let value = if text.trim_ascii_start().starts_with('{') {
-            reader.token()?;
-            let mut is_first = true;
-            while let Some((name, value)) = Self::member(text, &mut reader, &mut is_first)? {
-                visit(name, value);
+        if !text.trim_ascii_start().starts_with('{') {
+            let range = reader.skip()?;
+            reader.finish()?;
+            return Ok(Self::of_checked(&text[range]));
+        }
+
+        reader.token()?;
+        let mut is_first = true;
+        loop {
+            if let Some((name, token)) = reader.plain_member(&mut is_first) {
+                visit(name.into(), Self::of_plain(&token), None);
+                continue;
             }
-            Self::Object(text)
-        } else {
-            Self::read(text, &mut reader)?
-        };
+            let Some(name) = reader.key(&mut is_first)? else {
+                break;
+            };
+
+            let start = reader.position();
+            let is_nested = text[start..].trim_ascii_start().starts_with(['{', '[']);
+            let document = if is_nested && is_document(&name) {
+                query::Json::read(text, &mut reader).ok()
+            } else {
+                None
+            };
+            if document.is_none() {
+                reader.skip()?;
+            }
+
+            let value = text[start..reader.position()].trim_ascii_start();
+            visit(name, Self::of_checked(value), document);
+        }
 
         reader.finish()?;
-        Ok(value)
+        Ok(Self::Object(text))
     }
 
     pub fn to_tree(self) -> Json<'a> {
@@ -58,48 +90,28 @@ impl<'a> RawJson<'a> {
     }
 
     #[inline(always)]
-    fn member(
-        text: &'a str,
-        reader: &mut Reader<'a>,
-        is_first: &mut bool,
-    ) -> Result<Option<(Cow<'a, str>, Self)>, json::Error> {
-        if let Some((name, token)) = reader.plain_member(is_first) {
-            let value = match token {
-                Token::Number(digits) => Self::Number(digits),
-                Token::String(Cow::Borrowed(content)) => Self::PlainString(content),
-                _ => unreachable!("a plain member is a number, or a string without escapes"),
-            };
-            return Ok(Some((name.into(), value)));
-        }
-
-        let Some(name) = reader.key(is_first)? else {
-            return Ok(None);
-        };
-        Ok(Some((name, Self::read(text, reader)?)))
-    }
-
-    fn read(text: &'a str, reader: &mut Reader<'a>) -> Result<Self, json::Error> {
-        let start = reader.position();
-        let mut is_first = true;
-        Ok(match reader.token()? {
-            Token::Null => Self::Null,
-            Token::Boolean(truth) => Self::Boolean(truth),
+    fn of_plain(token: &Token<'a>) -> Self {
+        match *token {
             Token::Number(digits) => Self::Number(digits),
             Token::String(Cow::Borrowed(content)) => Self::PlainString(content),
-            Token::String(Cow::Owned(_)) => Self::Other(&text[start..reader.position()]),
-            Token::Array => {
-                while reader.element(&mut is_first)? {
-                    reader.skip()?;
-                }
-                Self::Other(&text[start..reader.position()])
+            _ => unreachable!("a plain member is a number, or a string without escapes"),
+        }
+    }
+
+    /// Takes the text of one valid value, without white space around it.
+    fn of_checked(text: &'a str) -> Self {
+        let is_plain = |byte: &u8| *byte >= b' ' && *byte != b'\\';
+        match text.as_bytes() {
+            b"null" => Self::Null,
+            b"true" => Self::Boolean(true),
+            b"false" => Self::Boolean(false),
+            [b'{', ..] => Self::Object(text),
+            [b'"', content @ .., b'"'] if content.iter().all(is_plain) => {
+                Self::PlainString(&text[1..text.len() - 1])
             }
-            Token::Object => {
-                while reader.key(&mut is_first)?.is_some() {
-                    reader.skip()?;
-                }
-                Self::Object(&text[start..reader.position()])
-            }
-        })
+            [b'"' | b'[', ..] => Self::Other(text),
+            _ => Self::Number(text),
+        }
     }
 }
 

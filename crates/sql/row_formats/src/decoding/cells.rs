@@ -48,7 +48,14 @@ impl RecordFields for JsonFields<'_, '_> {
 
     #[inline]
     fn cell(&self, column: usize, cells: &Cells) -> Result<Value> {
-        let value = cells.json_cell(column, self.fields[column].value, self.conventions)?;
+        let field = &self.fields[column];
+        let value = match &field.document {
+            Some(document) if cells.kind(column) == Type::Jsonb => {
+                cells.converted_cell(column, Value::Jsonb(document.clone()))?
+            }
+            _ => cells.json_cell(column, field.value, self.conventions)?,
+        };
+
         Ok(match &value {
             Value::Jsonb(json) if let Some(content) = cells.content(column) => {
                 Value::Jsonb(with_structs(json, Some(content)))

@@ -104,6 +104,12 @@ impl SourceDecoder {
             self.key.clear();
         }
 
+        // Debezium's placeholders must be looked for in a value's text.
+        let is_document = |column: &usize| {
+            self.source.envelope != Envelope::Debezium && self.cells.kind(*column) == Type::Jsonb
+        };
+        self.value_reader.names.documents = built.iter().copied().filter(is_document).collect();
+
         let is_watched = |column: &usize| {
             self.source.can_have_reader_schema()
                 && self.cells.reader[*column].is_none()
@@ -306,7 +312,9 @@ impl SourceDecoder {
         let mut members = 0;
         let scanned = RawJson::scan(&text, |name, value| {
             members += 1;
-            self.key_reader.names.assign(&name, value, &mut fields);
+            self.key_reader
+                .names
+                .assign(&name, value, None, &mut fields);
         });
         let whole = scanned.map_err(|_| {
             misfit(format!(
@@ -423,7 +431,7 @@ impl SourceDecoder {
         on_unknown: impl FnMut(&str),
         read: impl FnOnce(&JsonFields<'_, '_>) -> Result<()>,
     ) -> Result<bool> {
-        let mut on_stack = [Field::default(); FIELDS_ON_STACK];
+        let mut on_stack = <[Field<'_>; FIELDS_ON_STACK]>::default();
         let mut on_heap;
         let fields = if self.cells.columns.len() <= FIELDS_ON_STACK {
             &mut on_stack[..]

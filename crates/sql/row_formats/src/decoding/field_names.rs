@@ -1,7 +1,7 @@
 //! Pure: finds the columns that a field of a record belongs to, without an allocation.
 use super::values::misfit;
 use crate::{record_parts::RawJson, source::RecordFormat};
-use query::{Column, Result};
+use query::{Column, Json, Result};
 
 /// How well a field's name fits a column. Of equally good fields, the last one counts.
 #[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
@@ -15,16 +15,21 @@ enum Likeness {
 }
 
 /// What a record has for one column. A missing field is null.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 pub(super) struct Field<'a> {
     pub value: RawJson<'a>,
+    /// The same as `jsonb`, if the scan has built it.
+    pub document: Option<Json>,
     likeness: Likeness,
 }
 
 impl<'a> Field<'a> {
     pub(super) fn exact(value: RawJson<'a>) -> Self {
-        let likeness = Likeness::Exact;
-        Self { value, likeness }
+        Self {
+            value,
+            document: None,
+            likeness: Likeness::Exact,
+        }
     }
 
     pub(super) fn is_present(&self) -> bool {
@@ -45,6 +50,8 @@ pub(super) struct FieldNames {
     declared: Vec<String>,
     /// A hash table whose hash ignores case. Records only look names up, so they cannot crowd it.
     buckets: Vec<Vec<Spelling>>,
+    /// The columns whose `jsonb` a scan builds at once, because they are read.
+    pub documents: Vec<usize>,
 }
 
 impl FieldNames {
@@ -52,6 +59,7 @@ impl FieldNames {
         let mut names = Self {
             declared: columns.iter().map(|it| it.name.clone()).collect(),
             buckets: vec![Vec::new(); (4 * columns.len()).next_power_of_two()],
+            documents: Vec::new(),
         };
         for (column, Column { name, .. }) in columns.iter().enumerate() {
             // A spelling that could mean another column too means neither.
@@ -96,11 +104,21 @@ impl FieldNames {
         // Most records have their fields in the order of the columns. A column's exact name fits no
         // other column, so these fields need no search.
         let mut expected = 0;
-        let scanned = RawJson::scan(text, |name, value| {
+        let is_document = |name: &str| {
+            !self.documents.is_empty()
+                && self
+                    .columns_of(name)
+                    .any(|(column, _)| self.documents.contains(&column))
+        };
+
+        let scanned = RawJson::scan_with_documents(text, is_document, |name, value, document| {
             if self.declared.get(expected).is_some_and(|it| *it == name) {
-                fields[expected] = Field::exact(value);
+                fields[expected] = Field {
+                    document,
+                    ..Field::exact(value)
+                };
                 expected += 1;
-            } else if !self.assign(&name, value, fields) {
+            } else if !self.assign(&name, value, document.as_ref(), fields) {
                 on_unknown(&name);
             }
         });
@@ -113,13 +131,18 @@ impl FieldNames {
         &self,
         name: &str,
         value: RawJson<'a>,
+        document: Option<&Json>,
         fields: &mut [Field<'a>],
     ) -> bool {
         let mut is_known = false;
         for (column, likeness) in self.columns_of(name) {
             is_known = true;
             if likeness >= fields[column].likeness {
-                fields[column] = Field { value, likeness };
+                fields[column] = Field {
+                    value,
+                    document: document.cloned(),
+                    likeness,
+                };
             }
         }
         is_known

@@ -26,6 +26,15 @@ impl Json {
         Ok(reader.builder.finish())
     }
 
+    /// Reads the next value of a larger text as a document, in the dialect of its `tokens`. If that
+    /// fails, they stay where they are.
+    pub fn read<'a>(text: &'a str, tokens: &mut json::Reader<'a>) -> Result<Self> {
+        let mut reader = Reader::with_tokens(text, tokens.clone());
+        reader.value(0)?;
+        *tokens = reader.tokens;
+        Ok(reader.builder.finish())
+    }
+
     /// Applies the limits of [`parse`](Self::parse) to a document that was put together from
     /// others.
     pub fn check_limits(&self) -> Result<()> {
@@ -74,9 +83,13 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn new(text: &'a str) -> Self {
+        Self::with_tokens(text, json::Reader::from_text(text, &Dialect::STANDARD))
+    }
+
+    fn with_tokens(text: &'a str, tokens: json::Reader<'a>) -> Self {
         Self {
             text,
-            tokens: json::Reader::from_text(text, &Dialect::STANDARD),
+            tokens,
             elements: 0,
             builder: JsonBuilder::default(),
         }
