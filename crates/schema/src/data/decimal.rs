@@ -5,6 +5,7 @@ mod rounding;
 pub use self::rounding::Rounding;
 
 use super::Error;
+use core::fmt::NumBuffer;
 use num_bigint::{BigInt, Sign};
 use std::{borrow::Cow, cmp::Ordering, fmt, str::FromStr};
 
@@ -219,23 +220,37 @@ impl Decimal {
     /// Without an exponent, as Java's `toPlainString`. The text is as long as the scale says, so
     /// look at the scale of an untrusted number first.
     pub fn to_plain_string(&self) -> String {
-        let digits = self.digits();
-        let sign = if self.is_negative() { "-" } else { "" };
+        let mut text = String::new();
+        self.write_plain(|part| text.push_str(part));
+        text
+    }
+
+    /// Gives [`Self::to_plain_string`] to `append` in parts. Up to 38 digits need no allocation.
+    pub fn write_plain(&self, mut append: impl FnMut(&str)) {
+        let mut buffer = NumBuffer::new();
+        let digits = match &self.unscaled {
+            Unscaled::Small(value) => Cow::Borrowed(value.unsigned_abs().format_into(&mut buffer)),
+            Unscaled::Large(_) => Cow::Owned(self.digits()),
+        };
+        if self.is_negative() {
+            append("-");
+        }
+
         let Ok(scale) = usize::try_from(self.scale) else {
-            let zeros = if digits == "0" {
-                0
-            } else {
-                self.scale.unsigned_abs() as usize
-            };
-            return format!("{sign}{digits}{}", "0".repeat(zeros));
+            append(&digits);
+            if digits != "0" {
+                (0..self.scale.unsigned_abs()).for_each(|_| append("0"));
+            }
+            return;
         };
 
-        if scale == 0 {
-            return format!("{sign}{digits}");
+        let (whole, fraction) = digits.split_at(digits.len().saturating_sub(scale));
+        append(if whole.is_empty() { "0" } else { whole });
+        if scale > 0 {
+            append(".");
+            (fraction.len()..scale).for_each(|_| append("0"));
+            append(fraction);
         }
-        let digits = format!("{digits:0>width$}", width = scale + 1);
-        let (whole, fraction) = digits.split_at(digits.len() - scale);
-        format!("{sign}{whole}.{fraction}")
     }
 
     /// The digits without a sign.

@@ -1,7 +1,7 @@
 //! Pure: writes a row as a JSON object, with its columns in their order and without white space.
 use query::{Column, Type, Value, Zone, to_json_text};
 use schema::{
-    data::{Decimal, Value as Datum},
+    data::Value as Datum,
     json::{Dialect, Writer},
 };
 
@@ -55,7 +55,7 @@ impl JsonEncoder {
             (Value::Null, _) => out.raw("null"),
             (Value::Bool(truth), _) => out.scalar(&Datum::Boolean(*truth)),
             (Value::Int(number), _) if kind.is_integer() => out.scalar(&Datum::Int64(*number)),
-            (Value::Numeric(number), _) => write_number(number, out),
+            (Value::Numeric(number), _) => number.write_plain(|part| out.raw(part)),
             (Value::Float(number), _) if number.is_finite() => {
                 out.raw(&value.to_text(kind, &self.utc));
             }
@@ -64,14 +64,6 @@ impl JsonEncoder {
             (Value::Jsonb(document), JsonStyle::Document) => document.write_compact(out),
             (_, JsonStyle::Document) => out.raw(&to_json_text(value, kind, &self.utc)),
         }
-    }
-}
-
-/// Most numbers of events are small integers, which need no allocation.
-fn write_number(number: &Decimal, out: &mut JsonWriter<'_>) {
-    match number.unscaled_i128().map(i64::try_from) {
-        Some(Ok(whole)) if number.scale() == 0 => out.scalar(&Datum::Int64(whole)),
-        _ => out.raw(&number.to_plain_string()),
     }
 }
 

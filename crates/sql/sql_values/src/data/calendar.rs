@@ -3,6 +3,8 @@ use crate::{
     Error, Result, Value,
     error::{error, fail},
 };
+use core::fmt::NumBuffer;
+use std::iter;
 
 pub use crate::shared::calendar::{CYCLE_DAYS, Date, iso_week, month_length, month_start, weekday};
 
@@ -104,33 +106,63 @@ pub fn out_of_range(kind: &str) -> Error {
     error!(DATETIME_FIELD_OVERFLOW, "{kind} out of range")
 }
 
-/// Formats a date. `time` goes between it and the era.
-pub(crate) fn format_date(days: i64, time: &str) -> String {
+/// Appends a date. `write_time` appends what goes between it and the era.
+pub(crate) fn write_date(days: i64, out: &mut String, write_time: impl FnOnce(&mut String)) {
     let Date { year, month, day } = Date::from_days(days);
-    let (year, era) = if year > 0 {
-        (year, "")
-    } else {
-        (1 - year, " BC")
-    };
-    format!("{year:04}-{month:02}-{day:02}{time}{era}")
+    write_padded(if year > 0 { year } else { 1 - year }, 4, out);
+    out.push('-');
+    write_padded(month, 2, out);
+    out.push('-');
+    write_padded(day, 2, out);
+
+    write_time(out);
+    if year <= 0 {
+        out.push_str(" BC");
+    }
 }
 
 /// Formats a time of day or a duration, without its sign.
 pub fn format_time(micros: i64) -> String {
-    let hours = (micros / HOUR).abs();
-    let minutes = (micros / MINUTE % 60).abs();
-    let seconds = (micros / SECOND % 60).abs();
-    let fraction = (micros % SECOND).abs();
-
-    let mut text = format!("{hours:02}:{minutes:02}:{seconds:02}.{fraction:06}");
-    text.truncate(text.trim_end_matches('0').trim_end_matches('.').len());
+    let mut text = String::new();
+    write_time(micros, &mut text);
     text
+}
+
+/// Appends [`format_time`].
+pub(crate) fn write_time(micros: i64, out: &mut String) {
+    write_padded(micros / HOUR, 2, out);
+    out.push(':');
+    write_padded(micros / MINUTE % 60, 2, out);
+    out.push(':');
+    write_padded(micros / SECOND % 60, 2, out);
+
+    if micros % SECOND != 0 {
+        out.push('.');
+        write_padded(micros % SECOND, 6, out);
+        out.truncate(out.trim_end_matches('0').len());
+    }
 }
 
 /// Formats an offset from UTC, without minutes and seconds that are zero.
 pub fn format_offset(micros: i64) -> String {
-    let sign = if micros < 0 { "-" } else { "+" };
-    [sign, format_time(micros).trim_end_matches(":00")].concat()
+    let mut text = String::new();
+    write_offset(micros, &mut text);
+    text
+}
+
+/// Appends [`format_offset`].
+pub(crate) fn write_offset(micros: i64, out: &mut String) {
+    out.push(if micros < 0 { '-' } else { '+' });
+    write_time(micros, out);
+    out.truncate(out.trim_end_matches(":00").len());
+}
+
+/// Appends a number without its sign, with at least `width` digits.
+fn write_padded(number: i64, width: usize, out: &mut String) {
+    let mut buffer = NumBuffer::new();
+    let digits = number.unsigned_abs().format_into(&mut buffer);
+    out.extend(iter::repeat_n('0', width.saturating_sub(digits.len())));
+    out.push_str(digits);
 }
 
 /// Places a year of two digits between 1970 and 2069.

@@ -3,6 +3,8 @@ use super::Type;
 
 /// This many digits tell any two floats apart.
 const MAX_DIGITS: usize = 17;
+/// No two numbers with so few digits are the same `double precision`.
+const UNIQUE_DIGITS: usize = 15;
 
 /// Returns the shortest text that reads as the same number.
 pub(super) fn format(number: f64, kind: Type) -> String {
@@ -11,6 +13,13 @@ pub(super) fn format(number: f64, kind: Type) -> String {
     }
 
     let is_single = kind == Type::Float4;
+    if !is_single && (1e-3..1e7).contains(&number.abs()) {
+        let shortest = number.to_string();
+        if shortest.len() <= UNIQUE_DIGITS {
+            return shortest;
+        }
+    }
+
     let number = if is_single {
         f64::from(number as f32)
     } else {

@@ -11,7 +11,10 @@ pub use reader::members;
 pub(crate) use tape::Part;
 pub use tape::{JsonKind, JsonNumber, JsonView};
 
-use super::{Type, Value, Zone, calendar};
+use super::{
+    Type, Value, Zone, calendar,
+    output::{TIMESTAMP_BYTES, TimeStyle, write_timestamp},
+};
 use schema::{
     data::Decimal,
     json::{Dialect, Output, Writer},
@@ -307,12 +310,11 @@ pub fn encode(value: &Value, kind: Type, zone: &Zone) -> String {
             text()
         }
         Value::Timestamp(micros) if !calendar::is_infinite(value) => {
-            // JSON uses ISO 8601, with a `T` and with minutes in the offset.
-            let mut text = text().replacen(' ', "T", 1);
-            if kind == Type::TimestampTz && zone.offset(*micros) % calendar::HOUR == 0 {
-                text.insert_str(text.find(' ').unwrap_or(text.len()), ":00");
-            }
-            quote(&text)
+            let mut text = String::with_capacity(TIMESTAMP_BYTES);
+            text.push('"');
+            write_timestamp(*micros, kind, zone, TimeStyle::Json, &mut text);
+            text.push('"');
+            text
         }
         Value::Array(items) => list(
             ["[", ",", "]"],

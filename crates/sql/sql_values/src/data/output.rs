@@ -1,6 +1,17 @@
 //! Writes the text forms of values, as with `DateStyle` ISO and `IntervalStyle` postgres.
 use super::{Field, Type, Value, Zone, calendar, float_output};
+use core::fmt::NumBuffer;
 use std::fmt::Write;
+
+/// A timestamp of the usual years fits, with its fraction, its offset and quotes.
+pub(super) const TIMESTAMP_BYTES: usize = 36;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum TimeStyle {
+    Postgres,
+    /// ISO 8601, with a `T` and with minutes in the offset.
+    Json,
+}
 
 impl Value {
     /// Returns its text form, which is empty for NULL.
@@ -15,24 +26,18 @@ impl Value {
         match self {
             Self::Null => {}
             Self::Bool(truth) => out.push(if *truth { 't' } else { 'f' }),
-            Self::Int(number) => _ = write!(out, "{number}"),
+            Self::Int(number) => out.push_str(number.format_into(&mut NumBuffer::new())),
             Self::Float(number) => out.push_str(&float_output::format(*number, kind)),
-            Self::Numeric(number) => out.push_str(&number.to_plain_string()),
+            Self::Numeric(number) => number.write_plain(|part| out.push_str(part)),
             Self::Text(text) => out.push_str(text),
             Self::Object(_, name) => out.push_str(name),
             Self::Bytes(bytes) => _ = write!(out, "\\x{}", base::hex::to_hex(bytes)),
             Self::Date(i32::MAX) | Self::Timestamp(i64::MAX) => out.push_str("infinity"),
             Self::Date(i32::MIN) | Self::Timestamp(i64::MIN) => out.push_str("-infinity"),
-            Self::Date(days) => out.push_str(&calendar::format_date((*days).into(), "")),
-            Self::Time(micros) => out.push_str(&calendar::format_time(*micros)),
+            Self::Date(days) => calendar::write_date((*days).into(), out, |_| {}),
+            Self::Time(micros) => calendar::write_time(*micros, out),
             Self::Timestamp(micros) => {
-                let offset = (kind == Type::TimestampTz).then(|| zone.offset(*micros));
-                let (days, time) = calendar::split(micros.saturating_add(offset.unwrap_or(0)));
-                let offset = offset.map(calendar::format_offset).unwrap_or_default();
-                out.push_str(&calendar::format_date(
-                    days,
-                    &format!(" {}{offset}", calendar::format_time(time)),
-                ));
+                write_timestamp(*micros, kind, zone, TimeStyle::Postgres, out);
             }
             Self::Interval(interval) => _ = write!(out, "{interval}"),
             Self::Jsonb(json) => _ = write!(out, "{json}"),
@@ -40,6 +45,29 @@ impl Value {
             Self::Record(fields) => write_record(fields, zone, out),
         }
     }
+}
+
+/// Appends a finite timestamp.
+pub(super) fn write_timestamp(
+    micros: i64,
+    kind: Type,
+    zone: &Zone,
+    style: TimeStyle,
+    out: &mut String,
+) {
+    let offset = (kind == Type::TimestampTz).then(|| zone.offset(micros));
+    let (days, time) = calendar::split(micros.saturating_add(offset.unwrap_or(0)));
+
+    calendar::write_date(days, out, |out| {
+        out.push(if style == TimeStyle::Json { 'T' } else { ' ' });
+        calendar::write_time(time, out);
+        if let Some(offset) = offset {
+            calendar::write_offset(offset, out);
+            if style == TimeStyle::Json && offset % calendar::HOUR == 0 {
+                out.push_str(":00");
+            }
+        }
+    });
 }
 
 /// Writes a record. Unlike in an array, NULL is empty, and a quote is escaped by doubling it.

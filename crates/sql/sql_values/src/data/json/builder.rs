@@ -3,9 +3,8 @@ use super::{
     Json,
     tape::{JsonKind, Node, Part, Span, Tag, Tape, key_order},
 };
-use core::fmt::NumBuffer;
 use schema::data::Decimal;
-use std::{cell::Cell, iter, mem, sync::Arc};
+use std::{cell::Cell, mem, sync::Arc};
 
 /// A thread keeps no larger buffers for its next document.
 const MAX_SPARE_BYTES: usize = 32 << 10;
@@ -90,24 +89,9 @@ impl JsonBuilder {
 
     /// Adds a number.
     pub fn number(&mut self, number: &Decimal) {
-        let (Some(unscaled), Ok(scale)) = (number.unscaled_i128(), usize::try_from(number.scale()))
-        else {
-            return self.digits(&number.to_plain_string());
-        };
-
-        let mut buffer = NumBuffer::new();
-        let digits = unscaled.unsigned_abs().format_into(&mut buffer);
-        let (whole, fraction) = digits.split_at(digits.len().saturating_sub(scale));
-
         let text = &mut self.buffers.text;
         let start = text.len();
-        text.push_str(if unscaled < 0 { "-" } else { "" });
-        text.push_str(if whole.is_empty() { "0" } else { whole });
-        if scale > 0 {
-            text.push('.');
-            text.extend(iter::repeat_n('0', scale - fraction.len()));
-            text.push_str(fraction);
-        }
+        number.write_plain(|part| text.push_str(part));
 
         let content = Span::new(start, text.len());
         self.push(Tag::Number, content);
