@@ -12,6 +12,7 @@
 //! Sources: the specification of Avro 1.12; `AvroData` of Confluent Platform 8.
 
 mod binary;
+mod cursor;
 mod read;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ pub(crate) mod tree;
 mod write;
 
 pub(crate) use binary::{size_of_length, with_length};
+pub use cursor::{Cursor, FieldTypes, Part, ValueType};
 pub(crate) use to_avro::generate;
 pub use to_avro::{Style, from_connect};
 
@@ -123,6 +125,11 @@ impl Avro {
     pub fn read_field(&self, index: usize, bytes: &[u8]) -> Result<Value, Error> {
         let field = &self.record_fields()?[index];
         read::read(field, &RecordBuffer::borrowed(bytes), 0)
+    }
+
+    /// Returns the type with which a [`Cursor`] reads a field of the record.
+    pub fn field_type(&self, index: usize) -> Option<ValueType<'_>> {
+        self.record_fields().ok()?.get(index).map(ValueType)
     }
 
     fn record_fields(&self) -> Result<&[Node], Error> {

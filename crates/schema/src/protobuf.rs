@@ -33,6 +33,7 @@ mod write;
 pub use earlier_form::earlier_form;
 pub use from_connect::from_connect;
 pub(crate) use from_connect::{generate, message_name};
+pub use json::Visitor;
 pub use message_type::{FieldType, MessageType};
 pub(crate) use wire::{read_indexes, write_indexes};
 

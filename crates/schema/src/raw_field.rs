@@ -34,6 +34,9 @@ pub enum RawField<'a> {
         /// Whether one of its strings may have a zero byte.
         has_zero_byte: bool,
     },
+    /// A usual message or list of Protobuf.
+    /// [`MessageType::visit_field`](crate::protobuf::MessageType::visit_field) reads it.
+    Nested,
     /// Any other value of Protobuf, by its range in the JSON that the scan has written.
     Json {
         /// The offset of its first byte.
@@ -47,7 +50,7 @@ impl RawField<'_> {
     /// Writes it as JSON, with bytes in Base64.
     ///
     /// # Panics
-    /// If it is [`Self::Encoded`] or [`Self::Json`].
+    /// If it is [`Self::Encoded`], [`Self::Nested`] or [`Self::Json`].
     pub fn write_scalar(self, out: &mut Writer<'_, String>) {
         match self {
             Self::Null => out.scalar(&Value::Null),
@@ -58,7 +61,9 @@ impl RawField<'_> {
             Self::Float64(number) => out.scalar(&number.into()),
             Self::String(text) => out.string(text),
             Self::Bytes(bytes) => out.base64(bytes),
-            Self::Encoded { .. } | Self::Json { .. } => panic!("the caller writes nested values"),
+            Self::Encoded { .. } | Self::Nested | Self::Json { .. } => {
+                panic!("the caller writes nested values")
+            }
         }
     }
 }

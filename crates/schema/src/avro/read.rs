@@ -69,7 +69,10 @@ pub(super) fn scan<'a>(
 
 /// Returns `None` for a value that has parts. It may have read the index of a branch by then.
 #[inline]
-fn scalar<'a>(mut node: &'a Node, input: &mut Input<'a>) -> Result<Option<RawField<'a>>> {
+pub(super) fn scalar<'a>(
+    mut node: &'a Node,
+    input: &mut Input<'a>,
+) -> Result<Option<RawField<'a>>> {
     if let Shape::Optional { null, value } = &*node.shape {
         if input.index(2)? == *null {
             return Ok(Some(RawField::Null));

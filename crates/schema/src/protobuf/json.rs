@@ -8,10 +8,13 @@ mod encode;
 mod print;
 #[cfg(test)]
 mod tests;
+mod visit;
 
+pub use self::visit::Visitor;
 pub(super) use self::{
     encode::encode,
-    print::{print, scan},
+    print::{print, print_field, scan},
+    visit::visit_field,
 };
 
 use super::tree::{File, Message, Scalar, Type};

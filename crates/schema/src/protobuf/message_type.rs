@@ -1,6 +1,6 @@
 //! Describes the messages of a file, for readers that take a record apart by its fields.
 use super::{
-    json,
+    json::{self, Visitor},
     tree::{Field, File, Type},
     wire,
 };
@@ -71,7 +71,8 @@ impl<'a> MessageType<'a> {
     }
 
     /// Checks a message, and fills `row` in the order of [`Self::fields`]. An absent field with
-    /// presence is left as it is. Nested values are appended to `json` in the standard mapping.
+    /// presence is left as it is. Unusual nested values are appended to `json` in the standard
+    /// mapping.
     ///
     /// Returns the numbers of the fields that this type lacks.
     ///
@@ -84,6 +85,35 @@ impl<'a> MessageType<'a> {
         json: &mut String,
     ) -> Result<Vec<u32>, Error> {
         json::scan(self.file, self.index, bytes, row, json)
+    }
+
+    /// Gives the parts of a [`RawField::Nested`] to a visitor. `position` is that in
+    /// [`Self::fields`], and `bytes` are the whole message. Returns `None` if the visitor does.
+    ///
+    /// # Panics
+    /// If there is no such field.
+    pub fn visit_field(
+        self,
+        position: usize,
+        bytes: &[u8],
+        visitor: &mut impl Visitor,
+    ) -> Option<()> {
+        json::visit_field(self.file, self.field_at(position), bytes, visitor)
+    }
+
+    /// Like [`Self::visit_field`], but appends the value in the standard JSON mapping.
+    pub fn field_to_json(
+        self,
+        position: usize,
+        bytes: &[u8],
+        out: &mut String,
+    ) -> Result<(), Error> {
+        json::print_field(self.file, self.field_at(position), bytes, out)
+    }
+
+    fn field_at(self, position: usize) -> &'a Field {
+        let message = &self.file.messages[self.index];
+        &message.fields[message.by_number[position]]
     }
 
     /// Appends a message in the standard JSON mapping.

@@ -5,6 +5,8 @@ use crate::Error;
 use base::varint::{MAX_VARINT_LENGTH, split_varint};
 pub(super) use base::varint::{from_zigzag, to_zigzag, write_varint};
 
+const USUAL_FIELDS: usize = 32;
+
 type Result<T> = std::result::Result<T, Error>;
 
 /// One value of a field, before its type is known.
@@ -23,12 +25,30 @@ pub(super) struct Input<'a>(pub(super) &'a [u8]);
 impl<'a> Input<'a> {
     /// Returns all fields with their numbers, in the order of the bytes.
     pub(super) fn fields(mut self) -> Result<Vec<(u32, Encoded<'a>)>> {
-        let mut fields = Vec::new();
+        // A field takes at least two bytes.
+        let mut fields = Vec::with_capacity((self.0.len() / 2).min(USUAL_FIELDS));
         while !self.0.is_empty() {
             let (number, wire) = self.tag()?;
             fields.push((number, self.value(wire)?));
         }
         Ok(fields)
+    }
+
+    /// Reads the next field. At the end or at an error, it returns `None`.
+    pub(super) fn next_field(&mut self) -> Option<(u32, Encoded<'a>)> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let (number, wire) = self.tag().ok()?;
+        Some((number, self.value(wire).ok()?))
+    }
+
+    /// Reads the next field if it is valid and has this number. Otherwise nothing changes.
+    pub(super) fn next_value_of(&mut self, wanted: u32) -> Option<Encoded<'a>> {
+        let mut ahead = Input(self.0);
+        let (_, value) = ahead.next_field().filter(|(number, _)| *number == wanted)?;
+        *self = ahead;
+        Some(value)
     }
 
     fn tag(&mut self) -> Result<(u32, u32)> {

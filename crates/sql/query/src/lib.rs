@@ -30,7 +30,7 @@ pub mod write;
 pub use bind::{ViewCollations, view_collations, view_order, view_reads};
 pub use data::{
     Field, Interval, Json, Type, Value, Zone,
-    json::{Container, JsonBuilder, JsonKind, JsonView, encode as to_json_text},
+    json::{Container, JsonBuilder, JsonKind, JsonView, OpenContainer, encode as to_json_text},
 };
 pub use environment::{Catalog, Environment, Options, RECORD_PART, SpillSpace, View, ViewInput};
 pub use error::{Error, Result, SqlState};

@@ -11,6 +11,7 @@ pub mod decoder;
 mod field_names;
 mod kafka_keys;
 mod layout;
+mod nested_scalars;
 mod part_reader;
 mod protobuf;
 pub mod reader_schema;

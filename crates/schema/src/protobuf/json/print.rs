@@ -1,5 +1,9 @@
 //! From a record to JSON.
-use super::{WellKnown, is_null_value, message_of_url, well_known};
+use super::{
+    WellKnown, is_null_value, message_of_url,
+    visit::{Ignoring, Walk},
+    well_known,
+};
 use crate::{
     Error, RawField,
     json::{Dialect, Writer},
@@ -31,6 +35,18 @@ pub(in crate::protobuf) fn print(
     Printer::new(file, bytes, out).message(message, bytes)
 }
 
+/// Appends one field of a message that a scan has checked.
+pub(in crate::protobuf) fn print_field(
+    file: &File,
+    field: &Field,
+    bytes: &[u8],
+    out: &mut String,
+) -> Result<()> {
+    let mut own = Input(bytes).fields()?;
+    own.retain(|(number, _)| *number == field.number);
+    Printer::new(file, bytes, out).field(field, &own)
+}
+
 /// See [`MessageType::scan`](crate::protobuf::MessageType::scan).
 pub(in crate::protobuf) fn scan<'a>(
     file: &'a File,
@@ -43,12 +59,14 @@ pub(in crate::protobuf) fn scan<'a>(
     let values = values(message, bytes)?;
     let mut printer = Printer::new(file, bytes, out);
     printer.depth = 1;
+    let mut visitor = Ignoring;
+    let mut check = Walk::new(file, &mut visitor);
 
     for (position, index) in message.by_number.iter().enumerate() {
         let field = &message.fields[*index];
         let own = values_of(&values, field.number);
         if !own.is_empty() || !field.has_presence {
-            let raw = raw_field(file, field, own, &mut printer);
+            let raw = raw_field(file, field, own, &mut check, &mut printer);
             row[position] = raw.map_err(|error| error.in_field(field.name()))?;
         }
     }
@@ -318,11 +336,12 @@ impl<'a> Printer<'a> {
     }
 }
 
-/// Returns a scalar as it is, and prints any other value.
+/// Returns a scalar as it is. It checks any other value, and prints it only if that gives up.
 fn raw_field<'a>(
     file: &'a File,
     field: &Field,
     own: &Values<'a>,
+    check: &mut Walk<'_, Ignoring>,
     printer: &mut Printer<'_>,
 ) -> Result<RawField<'a>> {
     if !field.is_repeated
@@ -331,13 +350,18 @@ fn raw_field<'a>(
         return Ok(raw);
     }
 
+    let values = own.iter().map(|(_, value)| *value);
+    if check.field(field, values).is_some() {
+        return Ok(RawField::Nested);
+    }
+
     let start = printer.out.len();
     printer.field(field, own)?;
     let end = printer.out.len();
     Ok(RawField::Json { start, end })
 }
 
-fn last_or_default<'a>(type_: Type, own: &Values<'a>) -> Encoded<'a> {
+pub(super) fn last_or_default<'a>(type_: Type, own: &Values<'a>) -> Encoded<'a> {
     match (own.last(), type_.wire()) {
         (Some((_, last)), _) => *last,
         (None, 0) => Encoded::Varint(0),
@@ -352,7 +376,11 @@ fn last_or_default<'a>(type_: Type, own: &Values<'a>) -> Encoded<'a> {
     clippy::cast_possible_truncation,
     reason = "Protobuf cuts integers that are too long"
 )]
-fn scalar<'a>(file: &'a File, type_: Type, value: Encoded<'a>) -> Result<Option<RawField<'a>>> {
+pub(super) fn scalar<'a>(
+    file: &'a File,
+    type_: Type,
+    value: Encoded<'a>,
+) -> Result<Option<RawField<'a>>> {
     if type_.wire() != value.wire() {
         return Err(wrong_type());
     }

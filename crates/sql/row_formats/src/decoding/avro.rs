@@ -4,12 +4,15 @@
 //! their digits.
 pub(super) mod promotion;
 
-use super::values::{DAY_MICROS, DAYS, is_in_capitals, misfit};
+use super::{
+    nested_scalars::add_scalar,
+    values::{DAY_MICROS, DAYS, is_in_capitals, misfit},
+};
 use crate::source::reader_schema::{ReaderContent, ReaderField, with_structs};
 use promotion::{Expected, Promotion};
 use query::{Container, Json, JsonBuilder, Result, Type, Value, Zone};
 use schema::{
-    avro::{ALIASES, LOGICAL_TYPE},
+    avro::{ALIASES, Cursor, LOGICAL_TYPE, Part, ValueType},
     data::{Decimal, Fields, Kind, Logical, Schema, Value as Datum, names},
     json::{Dialect, Writer},
 };
@@ -173,6 +176,44 @@ impl Shape {
         Some(builder.finish())
     }
 
+    /// Like [`Self::json`], straight from the bytes of a value.
+    pub(super) fn json_of_bytes(&self, kind: ValueType<'_>, bytes: &[u8]) -> Option<Json> {
+        let mut builder = JsonBuilder::default();
+        self.add_next(kind, &mut Cursor::new(bytes), &mut builder)?;
+        Some(builder.finish())
+    }
+
+    /// Only a part that needs a conversion becomes one of Connect's values first.
+    fn add_next<'a>(
+        &self,
+        kind: ValueType<'a>,
+        cursor: &mut Cursor<'a>,
+        builder: &mut JsonBuilder,
+    ) -> Option<()> {
+        if !matches!(self, Self::Scalar | Self::Record(_) | Self::List(_)) {
+            return self.add_json(&cursor.value(kind).ok()?, builder);
+        }
+
+        match (self, cursor.part(kind).ok()?) {
+            (_, Part::Scalar(raw)) => add_scalar(raw, builder),
+            (_, Part::Other(kind)) => self.add_json(&cursor.value(kind).ok()?, builder),
+            (Self::Record(record), Part::Record(fields)) => record
+                .add_json(builder, |index, shape, builder| {
+                    shape.add_next(fields.get(index)?, cursor, builder)
+                }),
+            (Self::List(shape), Part::Array(item)) => {
+                let open = builder.open();
+                let mut left = 0;
+                while cursor.has_item(&mut left).ok()? {
+                    shape.add_next(item, cursor, builder)?;
+                }
+                builder.close(open, Container::Array);
+                Some(())
+            }
+            (_, Part::Record(_) | Part::Array(_)) => None,
+        }
+    }
+
     fn add_json(&self, value: &Datum, builder: &mut JsonBuilder) -> Option<()> {
         match (self, value) {
             (Self::Promoted(promotion), _) => {
@@ -185,7 +226,11 @@ impl Shape {
             (Self::Scalar, _) if let Some(number) = value.as_i64() => {
                 builder.number(&number.into());
             }
-            (Self::Record(record), Datum::Struct(values)) => record.add_json(values, builder)?,
+            (Self::Record(record), Datum::Struct(values)) => {
+                record.add_json(builder, |index, shape, builder| {
+                    shape.add_json(&values[index], builder)
+                })?;
+            }
             (Self::List(shape), Datum::Array(items)) => {
                 let open = builder.open();
                 for item in items.iter() {
@@ -293,7 +338,12 @@ impl RecordShape {
         Ok(())
     }
 
-    fn add_json(&self, values: &[Datum], builder: &mut JsonBuilder) -> Option<()> {
+    /// `add_written` adds the field with an index. It is called in the order of the fields.
+    fn add_json(
+        &self,
+        builder: &mut JsonBuilder,
+        mut add_written: impl FnMut(usize, &Shape, &mut JsonBuilder) -> Option<()>,
+    ) -> Option<()> {
         let container = match self.reading {
             Reading::AsWritten => Container::Object,
             Reading::Resolved => Container::Struct,
@@ -303,7 +353,7 @@ impl RecordShape {
         for (index, (key, member)) in self.members.iter().enumerate() {
             builder.key(key);
             match member {
-                Member::Written(shape) => shape.add_json(&values[index], builder)?,
+                Member::Written(shape) => add_written(index, shape, builder)?,
                 Member::Default(json) => builder.document(json),
             }
         }

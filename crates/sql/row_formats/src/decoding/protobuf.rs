@@ -1,7 +1,11 @@
-//! Pure: reads the nested messages of Protobuf, which come in its standard JSON mapping.
+//! Pure: reads the nested messages of Protobuf as its standard JSON mapping has them.
+use super::nested_scalars::add_scalar;
 use crate::source::reader_schema::{ReaderContent, ReaderField, short_name};
-use query::JsonKind;
-use schema::protobuf::{FieldType, MessageType};
+use query::{Container, JsonBuilder, JsonKind, OpenContainer};
+use schema::{
+    RawField,
+    protobuf::{FieldType, MessageType, Visitor},
+};
 
 /// Returns the number by which other versions of a message know a field. The messages that sinks
 /// and converters generate only count their fields, so a number may mean another field later.
@@ -16,6 +20,69 @@ pub(super) fn stable_number(message: MessageType<'_>, field: FieldType<'_>) -> O
 pub(super) fn has_other_json_names(field: FieldType<'_>) -> bool {
     let message = field.message().filter(|it| it.is_object());
     message.is_some_and(|it| it.fields().any(|it| it.name() != it.json_name()))
+}
+
+/// Returns the `jsonb` of a [`RawField::Nested`], or `None` if that type cannot hold it. Its messages
+/// become such containers.
+pub(super) fn document(
+    message: MessageType<'_>,
+    position: usize,
+    bytes: &[u8],
+    messages: Container,
+) -> Option<query::Json> {
+    let mut visitor = DocumentVisitor {
+        builder: JsonBuilder::default(),
+        messages,
+    };
+    message.visit_field(position, bytes, &mut visitor)?;
+    Some(visitor.builder.finish())
+}
+
+struct DocumentVisitor {
+    builder: JsonBuilder,
+    messages: Container,
+}
+
+impl Visitor for DocumentVisitor {
+    type Open = OpenContainer;
+
+    fn key(&mut self, name: &str) {
+        self.builder.key(name);
+    }
+
+    fn scalar(&mut self, value: RawField<'_>) -> Option<()> {
+        add_scalar(value, &mut self.builder)
+    }
+
+    fn open(&mut self) -> OpenContainer {
+        self.builder.open()
+    }
+
+    fn close_array(&mut self, open: OpenContainer) {
+        self.builder.close(open, Container::Array);
+    }
+
+    fn close_message(&mut self, open: OpenContainer) {
+        self.builder.close(open, self.messages);
+    }
+}
+
+/// Whether the reader's schema has a field that the written messages lack, at any depth. Only then
+/// does [`resolved`] rename a key or add a default.
+pub(super) fn lacks_fields(field: FieldType<'_>, reader: Option<&ReaderContent>) -> bool {
+    let Some(message) = field.message().filter(|it| it.is_object()) else {
+        return false;
+    };
+    let reader = if field.is_repeated() {
+        ReaderContent::items(reader)
+    } else {
+        reader
+    };
+
+    ReaderContent::fields(reader).iter().any(|wanted| {
+        let written = message.fields().find(|it| it.json_name() == wanted.name);
+        written.is_none_or(|it| lacks_fields(it, wanted.content.as_ref()))
+    })
 }
 
 /// Returns the value of a field as the reader's schema has it. Its messages become structs, whose

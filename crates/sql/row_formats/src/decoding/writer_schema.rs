@@ -14,7 +14,7 @@ use crate::{
     source::reader_schema::{ReaderColumn, ReaderField, short_name, with_structs},
 };
 use bytes::Bytes;
-use query::{Column, Result, Type, Value};
+use query::{Column, Container, Json, Result, Type, Value};
 use schema::{
     RawField, ResolvedReference,
     avro::{Avro, Style},
@@ -83,6 +83,8 @@ enum Origin {
     Field {
         index: usize,
         shape: Shape,
+        /// Whether the reader's schema renames or adds fields in its messages of Protobuf.
+        lacks_fields: bool,
     },
     /// The JSON of the reader's default.
     Default(String),
@@ -203,6 +205,7 @@ impl WriterSchema {
         let record = ScannedRecord {
             unknown_numbers: scanned.map_err(misfit)?,
             schema: self,
+            body,
             fields,
             json: &json,
         };
@@ -220,7 +223,7 @@ impl WriterSchema {
 
     /// Returns what it shows of a column about which the reader's schema says nothing.
     pub(super) fn sign_of(&self, column: usize, wanted: &Wanted<'_>) -> Option<Sign> {
-        let Origin::Field { index, shape } = &self.origins[column] else {
+        let Origin::Field { index, shape, .. } = &self.origins[column] else {
             let has_alias = self.fields_by_alias(wanted)[column].is_some();
             return Some(if has_alias {
                 Sign::Misread
@@ -260,8 +263,15 @@ impl WriterSchema {
                 return default.map_or(Origin::Absent, Origin::Default);
             };
 
-            let shape = self.shape_of(index, of_this_record.map(|it| &it.field));
-            Origin::Field { index, shape }
+            let reader = of_this_record.map(|it| &it.field);
+            let content = reader.and_then(|it| it.content.as_ref());
+            Origin::Field {
+                index,
+                shape: self.shape_of(index, reader),
+                lacks_fields: self
+                    .field_type(index)
+                    .is_some_and(|field| protobuf::lacks_fields(field, content)),
+            }
         };
         wanted.reader.iter().enumerate().map(origin).collect()
     }
@@ -350,8 +360,10 @@ impl Encoding {
 /// A record whose bytes are valid.
 pub(super) struct ScannedRecord<'a> {
     schema: &'a WriterSchema,
+    /// Its bytes after the prefix.
+    body: &'a [u8],
     fields: &'a [RawField<'a>],
-    /// The nested values of Protobuf.
+    /// The unusual nested values of Protobuf.
     json: &'a str,
     /// The fields of Protobuf that its own schema lacks.
     unknown_numbers: Vec<u32>,
@@ -380,6 +392,27 @@ impl ScannedRecord<'_> {
 
     fn has_member(&self, index: usize) -> bool {
         matches!(self.schema.encoding, Encoding::Avro(..)) || self.fields[index] != RawField::Null
+    }
+
+    /// Builds a nested value as `jsonb` from its bytes. `None` leaves it to [`Self::other_cell`].
+    fn document(&self, index: usize, shape: &Shape) -> Option<Json> {
+        match (&self.schema.encoding, self.fields[index]) {
+            // A promotion may give NULL, which is not JSON's null.
+            (Encoding::Avro(avro, ..), RawField::Encoded { bytes, .. })
+                if matches!(shape, Shape::Record(_) | Shape::List(_)) =>
+            {
+                let json = shape.json_of_bytes(avro.field_type(index)?, bytes)?;
+                (!json.is_null() && json.check_limits().is_ok()).then_some(json)
+            }
+            (Encoding::Protobuf(file, id), RawField::Nested) => {
+                let messages = match self.schema.reading {
+                    Reading::AsWritten => Container::Object,
+                    Reading::Resolved => Container::Struct,
+                };
+                protobuf::document(file.message_type(*id), index, self.body, messages)
+            }
+            _ => None,
+        }
     }
 
     /// Converts what has no shortcut from its bytes.
@@ -440,6 +473,14 @@ impl ScannedRecord<'_> {
         match (self.built_value(index, shape)?, self.fields[index], shape) {
             (Some(nested), ..) => shape.write(&mut text, &nested)?,
             (None, RawField::Json { start, end }, _) => text.push_str(&self.json[start..end]),
+            (None, RawField::Nested, _)
+                if let Encoding::Protobuf(file, id) = &self.schema.encoding =>
+            {
+                let message = file.message_type(*id);
+                message
+                    .field_to_json(index, self.body, &mut text)
+                    .map_err(misfit)?;
+            }
             (None, RawField::Integer(number), _) => shape.write(&mut text, &number.into())?,
             (None, RawField::Bytes(bytes), &Shape::Decimal { scale }) => {
                 shape.write(&mut text, &Decimal::from_signed_bytes(bytes, scale).into())?;
@@ -465,9 +506,21 @@ impl RecordFields for ScannedRecord<'_> {
     #[inline]
     fn cell(&self, column: usize, cells: &Cells) -> Result<Value> {
         match &self.schema.origins[column] {
-            Origin::Field { index, shape } => {
+            Origin::Field {
+                index,
+                shape,
+                lacks_fields,
+            } => {
                 let kind = cells.kind(column);
-                match typed::convert(self.fields[*index], shape, kind, cells.timestamp_unit) {
+                let converted =
+                    match typed::convert(self.fields[*index], shape, kind, cells.timestamp_unit) {
+                        None if kind == Type::Jsonb && !lacks_fields => {
+                            self.document(*index, shape).map(Value::Jsonb)
+                        }
+                        converted => converted,
+                    };
+
+                match converted {
                     Some(value) => cells.converted_cell(column, value),
                     None => self.other_cell(column, *index, shape, cells),
                 }

@@ -4,7 +4,12 @@ use super::{
     tape::{JsonKind, Node, Part, Span, Tag, Tape, key_order},
 };
 use schema::data::Decimal;
-use std::{cell::Cell, mem, sync::Arc};
+use std::{
+    cell::Cell,
+    fmt::{Debug, Write},
+    mem,
+    sync::Arc,
+};
 
 /// A thread keeps no larger buffers for its next document.
 const MAX_SPARE_BYTES: usize = 32 << 10;
@@ -95,6 +100,28 @@ impl JsonBuilder {
 
         let content = Span::new(start, text.len());
         self.push(Tag::Number, content);
+    }
+
+    /// Adds a float with the shortest digits that identify it, and at least one after the point.
+    /// Returns `None` if Java and Rust would write it with an exponent, or if it is not finite.
+    pub fn float<T: Copy + Debug + Into<f64>>(&mut self, number: T) -> Option<()> {
+        let magnitude = f64::abs(number.into());
+        if magnitude == 0.0 {
+            // `numeric` has no negative zero.
+            self.digits("0.0");
+            return Some(());
+        }
+        if !(1e-3..1e7).contains(&magnitude) {
+            return None;
+        }
+
+        let text = &mut self.buffers.text;
+        let start = text.len();
+        _ = write!(text, "{number:?}");
+
+        let content = Span::new(start, text.len());
+        self.push(Tag::Number, content);
+        Some(())
     }
 
     /// Adds a number that is written as `numeric` prints it.
