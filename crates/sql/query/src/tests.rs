@@ -670,6 +670,24 @@ fn a_struct_ignores_case_after_it_is_changed_or_nested() {
 }
 
 #[test]
+fn a_member_is_cast_as_its_text_would_be() {
+    for (member, kind, expected) in [
+        ("123456789012", "bigint", "123456789012"),
+        ("1.50", "numeric", "1.50"),
+        ("1.55", "numeric(3, 1)", "1.6"),
+        (r#"" 7""#, "int", "7"),
+        ("1.5", "int", "22P02"),
+        ("123456789012", "int", "22003"),
+    ] {
+        let items = format!(r#"jsonb_array_elements('[{{"k": {member}}}]')"#);
+        check(
+            &format!("select (j ->> 'k')::{kind} from {items} j"),
+            expected,
+        );
+    }
+}
+
+#[test]
 fn regular_expressions_see_lines_and_padding() {
     check(r"select regexp_like(e'\n', '[^x]', 'n')", "f");
     check(r"select regexp_like(e'\n', '[^x]', 'ns')", "t");

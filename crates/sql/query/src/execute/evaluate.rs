@@ -5,8 +5,8 @@ use super::{
     compare::{Connective, compare, compare_rows, fold_truth, is_in_set, sorted_set},
 };
 use crate::{
-    Field, Result, Value,
-    functions::{Call, too_many_rows},
+    Field, Result, Type, Value,
+    functions::{Call, member_as_number, too_many_rows},
     plan::{Expr, Op, Slot, Summary},
     syntax::tree::{Quantifier, SubqueryKind},
 };
@@ -141,6 +141,7 @@ impl Execution {
             {
                 Ok(compare(*comparison, left, right))
             }
+            (Op::Cast, [text]) if let Some(number) = self.typed_member(expr, text) => number,
             (Op::Once(index), _) => self.constant(*index),
             (Op::And, operands) => self.connect(Connective::And, operands),
             (Op::Or, operands) => self.connect(Connective::Or, operands),
@@ -195,6 +196,23 @@ impl Execution {
                 self.apply(op, expr, values)
             }
         }
+    }
+
+    /// Computes a cast such as `(column ->> 'key')::int` in one step, if it is one.
+    fn typed_member(&self, cast: &Expr, text: &Expr) -> Option<Result<Value>> {
+        let (Op::Call(function), [document, key]) = (&text.op, text.operands.as_slice()) else {
+            return None;
+        };
+        let is_number = matches!(
+            cast.kind,
+            Type::Int2 | Type::Int4 | Type::Int8 | Type::Numeric | Type::Float4 | Type::Float8
+        );
+        if !is_number || cast.modifier >= 0 || function.name != "->>" {
+            return None;
+        }
+
+        let zone = &self.session.options.zone;
+        member_as_number(self.stored(document)?, self.stored(key)?, cast.kind, zone)
     }
 
     fn connect(&mut self, connective: Connective, operands: &[Expr]) -> Result<Value> {

@@ -7,7 +7,7 @@ use super::{
     adapter::{Typed, Variadic, strict},
 };
 use crate::{
-    Json, Result, Value,
+    Json, Result, Type, Value, Zone,
     data::json::{JsonKind, JsonView, members},
     error::fail,
 };
@@ -152,6 +152,23 @@ pub(super) fn member(document: &Value, key: &Value) -> Result<Value> {
 
 fn member_as_text(document: &Value, key: &Value) -> Result<Value> {
     as_text(member(document, key)?)
+}
+
+/// Computes `(document ->> key)::kind` for a type of numbers, without a text in between. Returns
+/// `None` unless a `jsonb` has a number for that key.
+pub(crate) fn member_as_number(
+    document: &Value,
+    key: &Value,
+    kind: Type,
+    zone: &Zone,
+) -> Option<Result<Value>> {
+    let (Value::Jsonb(json), Value::Text(key)) = (document, key) else {
+        return None;
+    };
+    match json.get(key)?.view() {
+        JsonView::Number(number) => Some(Value::parse(number.digits(), kind, zone)),
+        _ => None,
+    }
 }
 
 /// Follows a path of texts. Inside an array, a text that is a number counts as an index.
