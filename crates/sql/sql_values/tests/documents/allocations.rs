@@ -1,7 +1,7 @@
 //! Counts what documents allocate. A busy machine does not change these figures.
 #![allow(unsafe_code, reason = "an allocator counts its calls")]
 
-use mainstem_sql_values::{Json, Value, decode_row, encode_row};
+use mainstem_sql_values::{Json, Type, Value, Zone, decode_row, encode_row};
 use std::{
     alloc::{GlobalAlloc, Layout, System},
     cell::Cell,
@@ -67,6 +67,25 @@ fn an_event_takes_three_allocations() {
     let mut stored = Vec::new();
     encode_row(&[Value::Jsonb(order)], &mut stored);
     assert_eq!(allocations_of(|| decode_row(&stored)), 4);
+}
+
+#[test]
+fn numbers_and_times_are_written_without_an_allocation() {
+    let zone = Zone::utc();
+    for (text, kind) in [
+        ("-7001", Type::Int8),
+        ("-0.050", Type::Numeric),
+        ("0044-03-15 BC", Type::Date),
+        ("10:00:00.01", Type::Time),
+        ("2026-01-31 10:00:00+00", Type::TimestampTz),
+    ] {
+        let value = Value::parse(text, kind, &zone).unwrap();
+        // A fraction is written whole, before its zeros are cut off.
+        let mut out = String::with_capacity(2 * text.len());
+        let before = CALLS.get();
+        value.write_text(kind, &zone, &mut out);
+        assert_eq!((out.as_str(), CALLS.get() - before), (text, 0));
+    }
 }
 
 #[test]

@@ -1,3 +1,5 @@
+mod orders;
+
 use super::*;
 use crate::decoding::reader_schema;
 use query::{Zone, parse_type};
@@ -137,6 +139,8 @@ const AVRO_FIELDS: &[(&str, &[&str])] = &[
     (r#"{"type":"array","items":["null","string"]}"#, &["[]", r#"["a",null]"#, r#"["\u0000"]"#]),
     (r#"{"type":"array","items":"long"}"#, &["[1,5000000000]"]),
     (r#"{"type":"array","items":{"type":"long","logicalType":"timestamp-micros"}}"#, &["[1]"]),
+    (r#"{"type":"array","items":"double"}"#, &["[0,-0.0,0.001,0.0009,100,9999999.5,1e7,1e-320]"]),
+    (r#"{"type":"array","items":"float"}"#, &["[0.1,0.001,16777216]"]),
     (r#"{"type":"map","values":"double"}"#, &[r#"{"bb":1,"a":1e21}"#, r#"{"\u0000":1}"#]),
     (r#"["null","int","string"]"#, &["null", r#"{"int":1}"#]),
     (r#"{"type":"record","name":"N","fields":[{"name":"zz","type":"bytes"},{"name":"b","type":["null","N"]}]}"#,
@@ -152,6 +156,10 @@ const PROTOBUF_FIELDS: &[(&str, &[&str])] = &[
     ("string", &[r#""""#, r#""a\u0000""#]),
     ("bytes", &[r#""AP8=""#]),
     ("repeated string", &[r#"["a"]"#, r#"["\u0000"]"#]),
+    ("repeated double", &["[]", r#"[0,-0.0,0.001,100,1e7,"NaN"]"#]),
+    ("repeated uint64", &[r#"["1"]"#, r#"["18446744073709551615"]"#]),
+    ("enum E { X = 0; } message S { E e = 1; bytes b = 2; S s = 3; } S", &["{}", r#"{"e":5,"s":{"b":"AP8="}}"#]),
+    ("message S { oneof o { int32 n = 1; string t = 2; } } repeated S", &[r#"[{"t":"a"},{}]"#]),
     ("map<int32, R>", &[r#"{"1":{}}"#]),
     ("google.protobuf.Timestamp", &[r#""2026-01-31T10:00:00.000001Z""#]),
 ];
