@@ -246,7 +246,7 @@ def test_a_view_that_ends_the_process_twice_stays_stopped():
         node.start()
 
     with node.neighbour():
-        until_matches(lambda: outcome(node, "SHOW MATERIALIZED VIEW bars"), "has ended 2 times")
+        until_matches(lambda: outcome(node, "FLUSH bars"), "has ended 2 times")
         until_matches(lambda: outcome(node, "SELECT * FROM total"), [(2001,)])
 
         node.query("CREATE OR REPLACE MATERIALIZED VIEW bars AS SELECT percent FROM heavy")

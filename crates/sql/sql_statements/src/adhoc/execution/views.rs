@@ -249,10 +249,9 @@ impl Execution {
     /// A failing row can have columns that its view hides, so only readers of the sources see it.
     fn with_failing_row(&self, id: RelationId, error: Error) -> Result<Error> {
         let relation = &self.engine.objects().relations[&id];
-        let Some(view) = relation
-            .definition()
-            .filter(|_| error.code().is_caused_by_data())
-        else {
+        let code = error.code();
+        let is_of_row = code.is_caused_by_data() || code == SqlState::PROGRAM_LIMIT_EXCEEDED;
+        let Some(view) = relation.definition().filter(|_| is_of_row) else {
             return Ok(error);
         };
 
