@@ -39,6 +39,9 @@ pub enum OverdueEvents {
 struct Hop {
     /// It turns a time into the start of its first window.
     first_start: Frontier,
+    /// It turns a time into the latest start that its windows can have. The query may have moved
+    /// that time before `HOP`.
+    last_start: Option<Frontier>,
     slide_micros: i64,
 }
 
@@ -80,12 +83,14 @@ impl OpenWindows {
         watermark_micros: i64,
     ) -> Option<i64> {
         let hop = self.hops[source].as_ref()?;
-        let mut first_start = |time| {
+        let mut at = |start: &Frontier, time: i64| {
             let times = vec![Some(time); source + 1];
-            hop.first_start.at(&times, &mut self.evaluator)
+            start.at(&times, &mut self.evaluator)
         };
-        let own = first_start(time_micros)?;
-        let first_open = first_start(watermark_micros).filter(|start| *start <= time_micros)?;
+        let own = at(&hop.first_start, time_micros)?;
+        let last = hop.last_start.as_ref().and_then(|it| at(it, time_micros));
+        let first_open = at(&hop.first_start, watermark_micros)
+            .filter(|start| last.is_none_or(|last| *start <= last))?;
 
         let gap = first_open.checked_sub(own).filter(|gap| *gap > 0)?;
         Some((gap - 1) / hop.slide_micros + 1)
@@ -137,14 +142,20 @@ impl ViewPlan {
             let StepKind::Compute(operation) = &reader.kind else {
                 return None;
             };
-            longer.push((operation.clone(), vec![path.len() - 1]));
+            let slide_micros = operation.slide_micros()?;
+
+            let mut to_end = longer.clone();
+            let end = Operation::Map(vec![operation.series_end()?]);
+            to_end.push((end, vec![path.len() - 1]));
+            let last_start = self.frontiers_of(to_end).pop()?.first_mut()?.take();
 
             // The start of the window follows the columns of the input.
-            let slide_micros = operation.slide_micros()?;
+            longer.push((operation.clone(), vec![path.len() - 1]));
             let mut columns = self.frontiers_of(longer);
             let mut output = columns.pop()?;
             hops.push(Hop {
                 first_start: output.get_mut(columns.last()?.len())?.take()?,
+                last_start,
                 slide_micros,
             });
         }

@@ -310,6 +310,10 @@ fn a_row_of_hop_skips_only_its_closed_windows() {
     let union = "SELECT t FROM asks UNION ALL SELECT t FROM bids";
     assert_eq!(closed(&over(union), 56), Some(2));
 
+    let moved = over("SELECT t + interval '10 s' AS t FROM asks");
+    assert_eq!(closed(&moved, 56), Some(2));
+    assert_eq!(closed(&moved, 55), None);
+
     // It would take the place of a row that a closed window has counted.
     let firsts = "SELECT DISTINCT ON (n) t FROM asks ORDER BY n, t";
     assert_eq!(closed(&over(firsts), 56), None);

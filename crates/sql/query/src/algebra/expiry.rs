@@ -390,6 +390,23 @@ impl Operation {
         let step = interval_of(&call.operands[2])?;
         (step.months == 0 && step.days == 0 && step.micros > 0).then_some(step.micros)
     }
+
+    /// Returns the time after which it repeats a row no more, if it has [a slide](Self::slide_micros).
+    pub fn series_end(&self) -> Option<Expression> {
+        let Self::Expand(calls) = self else {
+            return None;
+        };
+        let end = calls.first()?.0.operands.get(1)?;
+
+        // `HOP` ends at the row's time, or at NULL if that is infinite.
+        let end = match (&end.op, end.operands.as_slice()) {
+            (Op::Case, [_, time, otherwise]) if matches!(&otherwise.op, Op::Constant(it) if it.is_null()) => {
+                time
+            }
+            _ => end,
+        };
+        Some(Expression(end.clone()))
+    }
 }
 
 /// Returns the first value of an ascending series of times, as `HOP` makes.
