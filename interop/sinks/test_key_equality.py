@@ -19,6 +19,13 @@ IGNORING_SPACES = {
     MariaDb: ["varchar(9) COLLATE utf8mb4_bin", "char(9) COLLATE utf8mb4_nopad_bin"],
     Sqlite: ["text COLLATE RTRIM"],
 }
+UUID = "d25f41f4-7379-4ead-beef-a98811111111"
+# The type of a key, a text, and another that it stores as the first.
+RESPELLING = {
+    Postgres: [("varchar(2)", "ab", "ab "), ("uuid", UUID, UUID.upper())],
+    MariaDb: [("varchar(2) COLLATE utf8mb4_nopad_bin", "ab", "ab ")],
+    Sqlite: [("string", "7", "007")],
+}
 SHARED = "primary_key = 'code'"
 
 
@@ -82,6 +89,24 @@ def test_a_key_that_ignores_spaces_stops_at_the_first(dev, target, name, is_shar
         )
         await_status(dev, name, "ignores the trailing space of")
         assert numbers(target, table) == [1, 2]
+        dev.query(f"DROP SINK {name}")
+
+
+@pytest.mark.parametrize("is_shared", [False, True], ids=["copy", "shared"])
+def test_a_key_that_would_be_stored_as_another_stops_the_sink(dev, target, name, is_shared):
+    into = target.into_with(SHARED) if is_shared else target.into
+    for number, (key_type, first, second) in enumerate(RESPELLING[type(target)]):
+        table = f"{name}_{number}"
+        prepare(dev, target, table, key_type)
+        execute(
+            dev,
+            f"INSERT INTO {table} VALUES ('{first}', 1)",
+            f"CREATE SINK {name} FROM {table} INTO {into}",
+            f"FLUSH {name}",
+            f"INSERT INTO {table} VALUES ('{second}', 2)",
+        )
+        await_status(dev, name, "would change the value")
+        assert numbers(target, table) == [1]
         dev.query(f"DROP SINK {name}")
 
 

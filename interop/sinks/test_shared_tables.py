@@ -291,3 +291,50 @@ def test_an_empty_table_that_a_sink_shares_takes_no_copy(dev, target, name):
     )
     with pytest.raises(psycopg.Error, match="writes it with primary_key"):
         dev.query(f"CREATE SINK {name} FROM {name} INTO {target.into}")
+
+
+CHANGED_VALUES = {
+    Postgres: [
+        ("varchar(2)", "text", "'a '", "'ab '"),
+        ("name", "text", "repeat('x', 63)", "repeat('x', 64)"),
+        ("numeric(6, 2)[]", "numeric[]", "'{1.230, NULL}'", "'{1, 1.239}'"),
+        ("seconds", "timestamp", "'2024-01-01 10:00'", "'2024-01-01 10:00:00.7'"),
+    ],
+    MariaDb: [
+        ("varchar(2)", "text", "'a '", "'ab '"),
+        ("double(5, 2)", "float8", "1.14", "1.145"),
+        ("enum('a', 'b')", "text", "'a'", "'A'"),
+        ("binary(2)", "bytea", "'ab'", "'a'"),
+        ("year", "int", "2024", "24"),
+    ],
+    Sqlite: [("string", "text", "'123'", "'00123'")],
+}
+
+
+def test_a_value_that_its_column_would_change_stops_the_sink(dev, target, name):
+    if isinstance(target, Postgres):
+        target.query("CREATE DOMAIN seconds AS timestamp(0)")
+
+    into = target.into_with("primary_key = 'id'")
+    for number, (there, here, kept, changed) in enumerate(CHANGED_VALUES[type(target)]):
+        table = f"{name}_{number}"
+        target.query(f"CREATE TABLE {table} (id int PRIMARY KEY, v {there})")
+        execute(
+            dev,
+            f"CREATE TABLE {table} (id int PRIMARY KEY, v {here})",
+            f"INSERT INTO {table} VALUES (1, {kept})",
+            f"CREATE SINK {name} FROM {table} INTO {into}",
+            f"FLUSH {name}",
+            f"INSERT INTO {table} VALUES (2, {changed})",
+        )
+        await_status(dev, name, "the target would")
+        assert read(target, table, "id") == [(1,)]
+        dev.query(f"DROP SINK {name}")
+
+
+def test_an_array_whose_elements_would_be_cut_is_refused(dev, postgres, name):
+    postgres.query(f"CREATE TABLE {name} (id int PRIMARY KEY, v date[])")
+    dev.query(f"CREATE TABLE {name} (id int PRIMARY KEY, v timestamp[])")
+    into = f"JDBC (url = '{postgres.url}', primary_key = 'id')"
+    with pytest.raises(psycopg.Error, match="cannot hold the values of v"):
+        dev.query(f"CREATE SINK {name} FROM {name} INTO {into}")

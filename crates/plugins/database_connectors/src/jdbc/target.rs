@@ -14,6 +14,7 @@ mod definitions;
 mod events;
 mod fit;
 mod key_equality;
+mod limits;
 mod locks;
 mod migration;
 mod mysql_session;
@@ -47,6 +48,7 @@ use connect_api::{
 };
 use definitions::{Definitions, name_warning, plain};
 use events::EventTable;
+use limits::Limits;
 use locks::{Patience, Wanted};
 use migration::Migration;
 use options::Options;
@@ -95,8 +97,8 @@ struct Round {
     destination: Destination,
     /// What waits for the rows of a copy. Until then, the state has the earlier layout.
     migration: Option<Migration>,
-    /// The places of seconds in those columns of an adopted table that have fewer than six.
-    time_places: BTreeMap<String, usize>,
+    /// A copy that the sink has created has none.
+    limits: Limits,
     /// As in [`key_equality::KeyEquality`].
     key_collations: BTreeMap<String, String>,
     /// The table of the last append. A sink of events has nothing else here.
@@ -633,7 +635,7 @@ impl Connection {
             name: self.destination(layout),
             table: self.round.table.as_ref().unwrap_or(&no_table),
             quirks: self.round.quirks,
-            time_places: &self.round.time_places,
+            limits: &self.round.limits,
         };
         let mut suspects = Suspects::default();
         let mut writes = receiver.writes(&self.sql, change, rows, &mut suspects)?;
@@ -732,16 +734,6 @@ impl Connection {
         let name = self.sql.name(table);
         let is_current = state.custody == Custody::Adopted || self.has_mark(&name).await?;
         Ok(is_current.then_some(state))
-    }
-
-    async fn time_places(&mut self, name: &TableName) -> Result<BTreeMap<String, usize>> {
-        let mut places = BTreeMap::new();
-        if let Some(query) = self.sql.coarse_times(name) {
-            for row in self.query(query).await? {
-                places.insert(row[0].to_string(), row[1].to_string().parse().unwrap_or(0));
-            }
-        }
-        Ok(places)
     }
 
     async fn has_mark(&mut self, name: &TableName) -> Result<bool> {

@@ -193,7 +193,7 @@ impl Connection {
         Ok(Round {
             state,
             table: Some(table),
-            time_places: self.time_places(&name).await?,
+            limits: self.limits(layout).await?,
             ..Round::default()
         })
     }

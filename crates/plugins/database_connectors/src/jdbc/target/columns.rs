@@ -2,9 +2,9 @@
 
 use crate::database::{address::Dialect, cell::Cell, column::Kind, driver::Error, table::Table};
 use connect_api::table_sink::{
-    DecimalSupport, TableLayout, TargetColumn, Type, Value, Zone, is_zero_date, option_for,
+    ColumnType, DecimalSupport, TableLayout, TargetColumn, Type, Value, Zone, is_zero_date,
+    option_for,
 };
-use std::collections::BTreeMap;
 use table::feed::value_of_text;
 
 /// The types that every PostgreSQL has, and whose text does not depend on the server.
@@ -187,38 +187,6 @@ fn text_cell(value: &Value, kind: Type) -> Cell {
     }
 }
 
-/// Fails for a time or a decimal that has more places than its column.
-pub(super) fn check_times(
-    layout: &TableLayout,
-    row: &[Value],
-    places: &BTreeMap<String, usize>,
-) -> Result<(), Error> {
-    for (column, value) in layout.columns.iter().zip(row) {
-        let Some(places) = places.get(&column.name) else {
-            continue;
-        };
-
-        let text = value.to_text(column.kind(), &Zone::utc());
-        if let Some((_, fraction)) = text.split_once('.')
-            && fraction
-                .bytes()
-                .take_while(u8::is_ascii_digit)
-                .skip(*places)
-                .any(|it| it != b'0')
-        {
-            let remedy = match column.kind() {
-                Type::Numeric => "round it in the query, or give that column more places",
-                _ => "give that column six places",
-            };
-            return Err(Error::permanent(format!(
-                "the target would round the value {text:.100} of {}; {remedy}",
-                column.name
-            )));
-        }
-    }
-    Ok(())
-}
-
 /// Fails for an exact number that a column of the kind `found` would round to a float.
 pub(super) fn check_number(
     dialect: Dialect,
@@ -335,7 +303,19 @@ pub(super) fn misfit(layout: &TableLayout, table: &Table, dialect: Dialect) -> O
     (!table.is_unique(&key)).then(|| format!("has no primary key on {}", key.join(", ")))
 }
 
+/// Returns a column like one that has arrays, but with the type of their elements.
+pub(super) fn element_column(column: &TargetColumn) -> Option<TargetColumn> {
+    Some(TargetColumn {
+        column_type: ColumnType::Sql(column.kind().element()?),
+        ..column.clone()
+    })
+}
+
 fn would_round(column: &TargetColumn, kind: &Kind, dialect: Dialect) -> bool {
+    if let Kind::Array(found) = kind {
+        return element_column(column).is_some_and(|it| would_round(&it, found, dialect));
+    }
+
     let needed_scale = match column.kind() {
         Type::Numeric if dialect == Dialect::Mysql => mysql_digits(column).1,
         Type::Numeric => column.digits().map_or(i32::MAX, |(_, scale)| scale),

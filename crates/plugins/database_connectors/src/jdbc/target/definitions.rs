@@ -279,24 +279,6 @@ impl Definitions {
         Write::new(query.to_owned(), self.quoting.parameters(name))
     }
 
-    /// Returns a query for the columns whose seconds have fewer than six places, with their number.
-    pub(super) fn coarse_times(&self, name: &TableName) -> Option<Write> {
-        let query = match self.quoting.dialect {
-            Dialect::Postgres => {
-                "SELECT attname, atttypmod FROM pg_catalog.pg_attribute \
-                 WHERE attrelid = $1::regclass AND atttypmod BETWEEN 0 AND 5 \
-                 AND atttypid = ANY ('{time,timetz,timestamp,timestamptz}'::regtype[])"
-            }
-            Dialect::Mysql => {
-                "SELECT column_name, datetime_precision FROM information_schema.columns WHERE \
-                 table_schema = COALESCE(?, DATABASE()) AND table_name = ? \
-                 AND datetime_precision < 6"
-            }
-            Dialect::Sqlite => return None,
-        };
-        Some(Write::new(query.to_owned(), self.quoting.parameters(name)))
-    }
-
     pub(super) fn column(&self, layout: &TableLayout, column: &TargetColumn) -> String {
         let kind = self.column_type(layout, column);
         format!("{} {kind}", self.quoting.identifier(&column.name))

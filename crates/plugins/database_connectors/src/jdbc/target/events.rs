@@ -8,6 +8,7 @@ use super::{
     Connection, Result, Target,
     definitions::plain,
     fit,
+    limits::Limits,
     locks::Patience,
     quirks::Quirks,
     rows::{Receiver, Suspects},
@@ -27,7 +28,7 @@ use connect_api::table_sink::{
 };
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -44,7 +45,7 @@ pub(super) struct EventTable {
     written: TableLayout,
     table: Table,
     quirks: Quirks,
-    places: BTreeMap<String, usize>,
+    limits: Limits,
     described_at: Instant,
 }
 
@@ -177,7 +178,7 @@ impl Connection {
             given: given.clone(),
             written: fit::layout_for(given, Some(&table)),
             quirks: self.quirks(&name).await?,
-            places: self.shared_places(given, &table).await?,
+            limits: self.limits(given).await?,
             table,
             described_at: Instant::now(),
         })
@@ -237,7 +238,7 @@ impl Connection {
             name: self.sql.name(&layout.name),
             table: &table.table,
             quirks: table.quirks,
-            time_places: &table.places,
+            limits: &table.limits,
         };
         let change = if layout.key.is_empty() {
             Change::Insert

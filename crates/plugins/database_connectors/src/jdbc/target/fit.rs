@@ -3,7 +3,7 @@
 //! Such a table gets events, or the upserts of a sink with `primary_key`. The sink never removes a
 //! row or a column that is not its own, and alters only a table that a sink has created.
 
-use super::{Connection, Result, definitions::Definitions, state};
+use super::{Connection, Result, columns, definitions::Definitions, state};
 use crate::database::{
     address::Dialect,
     column::Kind,
@@ -12,7 +12,6 @@ use crate::database::{
     table::Table,
 };
 use connect_api::table_sink::{ColumnType, TableLayout, TargetColumn, Type};
-use std::collections::BTreeMap;
 
 /// The key of a table that a sink has created for events without `primary_key`.
 const PLACE: [(&str, Type); 3] = [
@@ -143,29 +142,6 @@ impl Connection {
             ))
         }))
     }
-
-    /// Returns the places of those columns that could round a time or a decimal.
-    pub(super) async fn shared_places(
-        &mut self,
-        layout: &TableLayout,
-        table: &Table,
-    ) -> Result<BTreeMap<String, usize>> {
-        let name = self.sql.name(&layout.name);
-        let mut places = self.time_places(&name).await?;
-        if self.sql.quoting.dialect == Dialect::Sqlite {
-            return Ok(places);
-        }
-
-        for column in &layout.columns {
-            let found = table.column(&column.name);
-            if column.kind() == Type::Numeric
-                && let Some(scale) = found.and_then(|it| scale_of(&it.kind))
-            {
-                places.insert(column.name.clone(), usize::try_from(scale).unwrap_or(0));
-            }
-        }
-        Ok(places)
-    }
 }
 
 impl Definitions {
@@ -273,7 +249,10 @@ fn can_hold(found: &Kind, column: &TargetColumn, dialect: Dialect) -> bool {
         Kind::Date => kind == Type::Date,
         Kind::Time | Kind::ZonedTime => matches!(column.column_type.base_name(), "time" | "timetz"),
         Kind::Timestamp { .. } => matches!(kind, Type::Date | Type::Timestamp | Type::TimestampTz),
-        Kind::Array(_) => column.column_type.is_array(),
+        Kind::Array(elements) => match columns::element_column(column) {
+            Some(element) => can_hold(elements, &element, dialect),
+            None => column.column_type.is_array(),
+        },
     }
 }
 

@@ -1,6 +1,8 @@
 //! Pure: the statements that write some rows of a sink's table.
 
-use super::{Result, columns, definitions::Definitions, mysql_session, quirks::Quirks};
+use super::{
+    Result, columns, definitions::Definitions, limits::Limits, mysql_session, quirks::Quirks,
+};
 use crate::{
     database::{
         driver::{Error, ErrorClass, Row, Write},
@@ -15,7 +17,6 @@ use crate::{
     },
 };
 use connect_api::table_sink::{TableLayout, TargetRow};
-use std::collections::BTreeMap;
 
 /// A table that takes the rows of a layout.
 pub(super) struct Receiver<'a> {
@@ -24,7 +25,7 @@ pub(super) struct Receiver<'a> {
     pub table: &'a Table,
     pub quirks: Quirks,
     /// As in [`super::Round`].
-    pub time_places: &'a BTreeMap<String, usize>,
+    pub limits: &'a Limits,
 }
 
 /// What is known about some rows that helps to explain their refusal.
@@ -68,7 +69,6 @@ impl Receiver<'_> {
         let found = Vec::from_iter(layout.columns.iter().map(|it| self.table.column(&it.name)));
         let mut cells = Vec::with_capacity(rows.len());
         for row in rows {
-            columns::check_times(layout, &row, self.time_places)?;
             let mut values = Row::with_capacity(row.len());
             for at in layout.key.iter().chain(&others) {
                 let column = &layout.columns[*at];
@@ -79,6 +79,14 @@ impl Receiver<'_> {
 
                 if self.table.padded_keys.contains(&column.name) {
                     sql.check_padded_key(column, &row[*at])?;
+                }
+
+                if let Some(limit) = self.limits.get(&column.name)
+                    && (change != Change::Delete || limit.affects_comparisons())
+                {
+                    limit
+                        .check(column, &row[*at])
+                        .map_err(|error| columns::in_row(error, layout, &values))?;
                 }
 
                 let value = columns::cell(dialect, column, &row[*at]);

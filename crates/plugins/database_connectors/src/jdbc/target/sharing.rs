@@ -92,12 +92,12 @@ impl Connection {
 
         let table = Box::pin(self.provide_shared_table(layout)).await?;
         let quirks = self.quirks(&name).await?;
-        let time_places = self.shared_places(layout, &table).await?;
+        let limits = self.limits(layout).await?;
         self.round = Round {
             state,
             table: Some(table),
             quirks,
-            time_places,
+            limits,
             ..Round::default()
         };
         Ok(self.round.state.bookmark.clone())

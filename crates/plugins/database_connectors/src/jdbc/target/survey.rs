@@ -5,6 +5,7 @@ use super::{
     Connection, Result, columns,
     definitions::{Definitions, MARK},
     fit,
+    limits::Limits,
     quirks::Quirks,
     state::Custody,
 };
@@ -15,7 +16,7 @@ use crate::database::{
     table::Table,
 };
 use connect_api::table_sink::TableLayout;
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 /// Begins a query in which `tree` has a table and its partitions. It takes no lock on them.
 pub(super) const POSTGRES_TREE: &str = "WITH RECURSIVE tree(id) AS (SELECT pg_catalog.to_regclass($1)::oid \
@@ -27,7 +28,7 @@ pub(super) struct Survey {
     pub fingerprint: Fingerprint,
     pub table: Table,
     /// As in [`super::Round`].
-    pub time_places: BTreeMap<String, usize>,
+    pub limits: Limits,
 }
 
 impl Survey {
@@ -168,18 +169,16 @@ impl Connection {
             table.computed = self.computed_columns(layout).await?;
         }
         table.padded_keys = self.key_equality(layout, &table).await?.padded;
-        let time_places = if is_shared {
-            self.shared_places(layout, &table).await?
-        } else if is_adopted {
-            self.time_places(&name).await?
+        let limits = if is_shared || is_adopted {
+            self.limits(layout).await?
         } else {
-            BTreeMap::new()
+            Limits::new()
         };
         Ok(Some(Arc::new(Survey {
             layout: layout.clone(),
             fingerprint,
             table,
-            time_places,
+            limits,
         })))
     }
 }

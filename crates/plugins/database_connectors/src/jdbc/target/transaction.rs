@@ -288,7 +288,7 @@ impl Transaction {
             name: connection.sql.name(&layout.name),
             table: &member.survey.table,
             quirks,
-            time_places: &member.survey.time_places,
+            limits: &member.survey.limits,
         };
         let change = match operation {
             RowOperation::Delete => Change::Delete,
