@@ -110,6 +110,20 @@ def test_a_key_that_would_be_stored_as_another_stops_the_sink(dev, target, name,
         dev.query(f"DROP SINK {name}")
 
 
+def test_an_index_that_cannot_serve_upserts_is_refused(dev, target, name):
+    if isinstance(target, Sqlite):
+        pytest.skip("SQLite has no such index")
+
+    key, refusal = {
+        Postgres: ("code text UNIQUE DEFERRABLE", "without DEFERRABLE"),
+        MariaDb: ("code varchar(9) COLLATE utf8mb4_nopad_bin, UNIQUE (code(3))", "only a prefix"),
+    }[type(target)]
+    target.query(f"CREATE TABLE {name} (n int, {key})")
+    dev.query(f"CREATE TABLE {name} (code text PRIMARY KEY, n int)")
+    with pytest.raises(psycopg.Error, match=refusal):
+        dev.query(f"CREATE SINK {name} FROM {name} INTO {target.into_with(SHARED)}")
+
+
 def test_a_copy_stops_when_its_key_gets_another_collation(dev, target, name):
     if isinstance(target, Sqlite):
         pytest.skip("SQLite cannot alter a column")

@@ -7,7 +7,7 @@ use super::{Connection, Result, columns, definitions::Definitions, state};
 use crate::database::{
     address::Dialect,
     column::Kind,
-    driver::{Error, Write},
+    driver::{Error, Row, Write},
     names::TableName,
     table::Table,
 };
@@ -131,6 +131,10 @@ impl Connection {
             return Ok(say(problem));
         }
 
+        if let Some(problem) = self.flaw_of_key_index(layout).await? {
+            return Ok(say(problem.to_owned()));
+        }
+
         // The sink chooses the topic of an event, which is the same for all its rows.
         let mut collations = self.key_equality(layout, table).await?.collations;
         collations.retain(|column, _| PLACE.iter().all(|(name, _)| column != name));
@@ -141,6 +145,45 @@ impl Connection {
                 self.sql.exact_key_type()
             ))
         }))
+    }
+
+    /// Says why the unique index on a layout's key cannot serve upserts, in words that follow the
+    /// name of its table.
+    async fn flaw_of_key_index(&mut self, layout: &TableLayout) -> Result<Option<&'static str>> {
+        // Each query returns the unique indexes, with a row for each column that says if it is flawed.
+        let (query, problem) = match self.sql.quoting.dialect {
+            // A sink that skips triggers can do without upserts; see `Quirks`.
+            Dialect::Postgres => (
+                format!(
+                    "SELECT indexrelid::text, attname::text, \
+                     CASE WHEN indimmediate OR (indisprimary AND {}) THEN '' ELSE 'flawed' END \
+                     FROM pg_catalog.pg_index JOIN pg_catalog.pg_attribute ON attrelid = indrelid \
+                     AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1]) \
+                     WHERE indrelid = $1::regclass AND indisunique ORDER BY 1",
+                    self.sql.options.skips_triggers()
+                ),
+                "has a deferrable constraint on the columns of primary_key, with which PostgreSQL \
+                 refuses upserts; create it again without DEFERRABLE",
+            ),
+            Dialect::Mysql => (
+                "SELECT index_name, column_name, IF(sub_part IS NULL, '', 'flawed') \
+                 FROM information_schema.statistics WHERE table_schema = COALESCE(?, DATABASE()) \
+                 AND table_name = ? AND non_unique = 0 ORDER BY 1"
+                    .to_owned(),
+                "would merge rows whose keys begin alike, because its unique index has only a \
+                 prefix of them; let that index have the whole columns",
+            ),
+            Dialect::Sqlite => return Ok(None),
+        };
+        let rows = self.facts(&query, layout).await?;
+
+        let is_in_key = |row: &Row| layout.key_columns().any(|it| it.name == row[1].to_string());
+        let mut indexes = rows.chunk_by(|one, other| one[0] == other[0]);
+        let is_flawed = indexes.any(|columns| {
+            let is_on_key = columns.len() == layout.key.len() && columns.iter().all(is_in_key);
+            is_on_key && columns.iter().any(|row| row[2].to_string() == "flawed")
+        });
+        Ok(is_flawed.then_some(problem))
     }
 }
 
