@@ -187,6 +187,19 @@ def test_events_that_are_read_again_after_a_kill_are_not_inserted_again(target, 
     assert read(target, name, "id", "n") == [(1, 0), (1, 1), (2, 0), (3, 0)]
 
 
+def test_a_column_that_was_just_altered_rounds_no_event(dev, postgres, name):
+    postgres.query(f"CREATE TABLE {name} (id int, n numeric(9, 4))")
+    declare_events(dev, name, [1])
+    query = f"SELECT id, n * 0.25 AS n FROM {name}_in"
+    execute(dev, f"CREATE SINK {name} FROM ({query}) INTO JDBC (url = '{postgres.url}')")
+    dev.query(f"FLUSH {name}")
+
+    postgres.query(f"ALTER TABLE {name} ALTER n TYPE numeric(9, 1)")
+    dev.produce(f"{name}_in", [json.dumps({"id": 2, "n": 1})])
+    await_status(dev, name, "would round the value 0.25")
+    assert postgres.query(f"SELECT id FROM {name}") == [(1,)]
+
+
 def test_events_take_the_option_decimals(dev, name):
     target = Sqlite()
     declare_events(dev, name, [1])

@@ -216,7 +216,7 @@ impl Error {
         }
     }
 
-    fn changed(table: &TableName) -> Self {
+    pub(crate) fn changed(table: &TableName) -> Self {
         Self {
             class: ErrorClass::Changed,
             message: format!("the table `{table}` was changed during the write"),

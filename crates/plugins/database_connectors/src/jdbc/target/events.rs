@@ -13,6 +13,7 @@ use super::{
     quirks::Quirks,
     rows::{Receiver, Suspects},
     state,
+    survey::Fingerprint,
     transaction::ABANDONMENT,
 };
 use crate::{
@@ -33,7 +34,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// After this time, a table is described again, because its owner may have altered it.
+/// After this time, a table is examined again, also for what its fingerprint does not show.
 const MAX_DESCRIPTION_AGE: Duration = Duration::from_secs(2);
 /// The worker has written the dead letters of earlier events long ago.
 const MAX_REFUSED_OFFSETS: usize = 4000;
@@ -46,6 +47,7 @@ pub(super) struct EventTable {
     table: Table,
     quirks: Quirks,
     limits: Limits,
+    fingerprint: Fingerprint,
     described_at: Instant,
 }
 
@@ -160,17 +162,36 @@ impl Connection {
 
         let json = serde_json::json!(position).to_string();
         writes.push(state::write_row(&self.sql, &key, json));
-        writes.push(plain("COMMIT".to_owned()));
-        self.database.batch(&writes).await?;
+
+        // An altered column may have rounded these rows. Since they are written, nobody can alter it.
+        if self.fingerprint_after(writes, layout).await? != table.fingerprint {
+            return Err(Error::changed(&self.sql.name(&layout.name)));
+        }
+        self.database.batch(&[plain("COMMIT".to_owned())]).await?;
 
         self.round.event_table = Some(table);
         Ok(())
+    }
+
+    /// Runs some statements, and reads the fingerprint of a table in the same round trip.
+    async fn fingerprint_after(
+        &mut self,
+        mut writes: Vec<Write>,
+        layout: &TableLayout,
+    ) -> Result<Fingerprint> {
+        let first = writes.len();
+        let name = self.sql.name(&layout.name);
+        writes.extend(Fingerprint::queries(&self.sql, &name));
+
+        let results = self.database.batch(&writes).await?;
+        Ok(Fingerprint::read(&results[first], &results[first + 1]))
     }
 
     async fn open_event_table(&mut self, given: &TableLayout) -> Result<EventTable> {
         self.sql.check_names(given)?;
         self.provide_state_table().await?;
         let mut table = Box::pin(self.provide_shared_table(given)).await?;
+        let fingerprint = self.fingerprint_after(Vec::new(), given).await?;
         table.padded_keys = self.key_equality(given, &table).await?.padded;
 
         let name = self.sql.name(&given.name);
@@ -179,6 +200,7 @@ impl Connection {
             written: fit::layout_for(given, Some(&table)),
             quirks: self.quirks(&name).await?,
             limits: self.limits(given).await?,
+            fingerprint,
             table,
             described_at: Instant::now(),
         })
