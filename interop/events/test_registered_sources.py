@@ -3,7 +3,6 @@
 import json
 from datetime import UTC, datetime
 from decimal import Decimal
-from operator import itemgetter
 
 import psycopg
 import pytest
@@ -20,7 +19,6 @@ from targets import Iceberg
 
 from suitekit.processes import run
 from suitekit.servers import MAINSTEM
-from suitekit.waiting import until_matches
 
 SENT = datetime(2026, 1, 31, 10, 0, 0, 123000, tzinfo=UTC)
 Field = descriptor_pb2.FieldDescriptorProto
@@ -402,7 +400,6 @@ def test_a_table_in_a_lake_gets_the_structure_and_the_digits_too(dev, registry, 
     def without_key(rows):
         return [{k: v for k, v in it.items() if not k.startswith("_")} for it in rows]
 
-    by_id = itemgetter("id")
     item = {"price": Decimal("19.49"), "sent": SENT}
     first = send_order(1, [field("price", money), sent], item)
     lake = Iceberg()
@@ -422,8 +419,7 @@ def test_a_table_in_a_lake_gets_the_structure_and_the_digits_too(dev, registry, 
     send_order(2, later, item | {"note": "gift"})
     second = send_order(2, later, item | {"note": "urgent"})
     first["items"] = [item | {"note": None}]
-    # The table waits until SQL has read the new version.
-    until_matches(lambda: sorted(without_key(lake.read("orders")), key=by_id), [first, second])
+    assert without_key(read_lake(dev, lake, "changing")) == [first, second]
     assert [row[1] for row in dev.query("CHECK SINK changing")] == ["equal"]
     for sink in ["changing", "changing_files"]:
         dev.query(f"DROP SINK {sink} DELETE TOPIC")

@@ -41,6 +41,11 @@ pub(super) fn takes_shapes(connector: &ManagedConnector) -> bool {
 }
 
 impl LakeTypes {
+    /// Lets the next refresh ask the registry.
+    pub(super) fn expire(&mut self) {
+        self.requested_at = None;
+    }
+
     /// Asks the registry if there is a new view, or its last answer is old.
     pub(super) async fn refresh(&mut self, environment: &Environment, objects: &Objects) {
         let mut views = BTreeMap::new();

@@ -99,6 +99,18 @@ impl ManagedConnectors {
         })
     }
 
+    /// Publishes before a request to a sink. The rows that a lake gets for that request can have a
+    /// nested field which is newer than the registry's last answer.
+    pub fn publish_for(&self, sink: &ManagedConnector) -> BoxFuture<'_, Result<()>> {
+        let needs_lookup = takes_shapes(sink);
+        Box::pin(async move {
+            if needs_lookup {
+                self.published.lock().await.lake_types.expire();
+            }
+            self.publish().await
+        })
+    }
+
     /// Writes the manifests that have changed, or all of them if their topic is new.
     pub fn publish(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {

@@ -53,7 +53,7 @@ pub(super) fn ask(
     if !connector.is_source() {
         client
             .control
-            .wait(client.relations.connectors.publish())??;
+            .wait(client.relations.connectors.publish_for(connector))??;
     }
     let request = TableRequest { action, table };
     client
