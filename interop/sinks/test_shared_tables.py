@@ -79,6 +79,23 @@ def test_a_row_follows_its_key_which_no_other_may_have(dev, target, name):
     assert read(target, name, "id", "code") == [(1, 20)]
 
 
+def test_a_unique_value_that_moves_to_another_row_has_a_remedy(dev, target, name):
+    target.query(f"CREATE TABLE {name} (id int PRIMARY KEY, seat int UNIQUE)")
+    into = target.into_with("primary_key = 'id'")
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY, seat int)",
+        f"INSERT INTO {name} VALUES (1, 1), (2, 2)",
+        f"CREATE SINK {name} FROM {name} INTO {into}",
+        f"FLUSH {name}",
+        f"UPDATE {name} SET seat = 3 - seat",
+    )
+    await_status(dev, name, "delete or change the target")
+
+    target.query(f"DELETE FROM {name}")
+    until_matches(lambda: read(target, name, "id", "seat"), [(1, 2), (2, 1)])
+
+
 def test_an_edit_of_the_columns_deletes_the_rows_that_it_leaves_out(dev, target, name):
     execute(
         target,

@@ -251,7 +251,9 @@ impl Connection {
         if let Some(at) = layout.key.iter().find(has_null) {
             let name = &layout.columns[*at].name;
             return Err(refusal(format!(
-                "the column {name} of primary_key is NULL; filter such events out in the query"
+                "the column {name} of primary_key is NULL; filter such events out in the query, \
+                 and pass those that wait with \"errors.tolerance\" = 'all' and an \
+                 \"errors.deadletterqueue.topic.name\""
             )));
         }
 

@@ -31,7 +31,8 @@ pub(super) struct Receiver<'a> {
 /// What is known about some rows that helps to explain their refusal.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Suspects {
-    has_other_key: bool,
+    /// What helps if a row has the unique value of another, which needs a second unique index.
+    duplicate_remedy: Option<&'static str>,
     has_zero_date: bool,
     has_refused_upsert: bool,
 }
@@ -61,7 +62,14 @@ impl Receiver<'_> {
             has_other_key: change == Change::Upsert && self.table.unique.len() > 1,
             spares_heirs: self.quirks.has_heirs,
         };
-        suspects.has_other_key |= shape.has_other_key;
+        if shape.has_other_key {
+            // A refresh of a shared table only repeats the same upserts.
+            suspects.duplicate_remedy = Some(if sql.options.is_shared() {
+                "delete or change the target's row that has this value"
+            } else {
+                "run REFRESH SINK"
+            });
+        }
         suspects.has_refused_upsert |= change == Change::Upsert && self.quirks.refuses_upserts;
         suspects.has_zero_date |= rows.iter().any(|row| columns::has_zero_date(layout, row));
 
@@ -116,8 +124,10 @@ impl Receiver<'_> {
 
 impl Suspects {
     pub(super) fn with_remedy(self, mut error: Error) -> Error {
-        if error.class == ErrorClass::Duplicate && self.has_other_key {
-            error.message += " Rows arrive in any order; drop that index, or run REFRESH SINK.";
+        if error.class == ErrorClass::Duplicate
+            && let Some(remedy) = self.duplicate_remedy
+        {
+            error.message += &format!(" Rows arrive in any order; drop that index, or {remedy}.");
         }
         if error.class == ErrorClass::Data && self.has_zero_date {
             error.message += "; for zero dates, create the sink again with zero_dates = 'null'";
