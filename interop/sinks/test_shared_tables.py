@@ -204,6 +204,22 @@ def test_events_that_are_read_again_after_a_kill_are_not_inserted_again(target, 
     assert read(target, name, "id", "n") == [(1, 0), (1, 1), (2, 0), (3, 0)]
 
 
+def test_another_spelling_of_the_target_repeats_no_event(dev, postgres, name):
+    postgres.query(f"CREATE TABLE {name} (id int, n int)")
+    declare_events(dev, name, [1])
+    create = f"CREATE OR REPLACE SINK {name} FROM (SELECT id, n FROM {name}_in) INTO JDBC"
+    other_url = postgres.url.replace("ada@127.0.0.1", "ada:new@localhost")
+    execute(
+        dev,
+        f"{create} (url = '{postgres.url}')",
+        f"FLUSH {name}",
+        f"DROP SINK {name}",
+        f"{create} (url = '{other_url}', schema = 'public')",
+        f"FLUSH {name}",
+    )
+    assert postgres.query(f"SELECT id FROM {name}") == [(1,)]
+
+
 def test_a_column_that_was_just_altered_rounds_no_event(dev, postgres, name):
     postgres.query(f"CREATE TABLE {name} (id int, n numeric(9, 4))")
     declare_events(dev, name, [1])

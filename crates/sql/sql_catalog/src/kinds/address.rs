@@ -45,6 +45,44 @@ impl DatabaseAddress {
     }
 }
 
+/// Returns one spelling for all URLs with which a user reaches a database. An unknown parameter
+/// stays, because it could choose a server or a schema.
+pub(super) fn canonical_url(url: &str) -> String {
+    let Some((scheme, rest)) = url.trim().split_once("://") else {
+        return url.to_owned();
+    };
+    let system = if scheme.contains("postgres") {
+        "postgresql"
+    } else {
+        "mysql"
+    };
+
+    let (place, parameters) = rest.split_once('?').unwrap_or((rest, ""));
+    let login = place.rsplit_once('@').map_or("", |(login, _)| login);
+    let user = login.split_once(':').map_or(login, |(user, _)| user);
+
+    let mut parameters = Vec::from_iter(parameters.split('&').filter(|it| !is_tuning(it)));
+    parameters.sort_unstable();
+
+    let DatabaseAddress { servers, database } = DatabaseAddress::of(url);
+    let servers = Vec::from_iter(servers).join(",");
+    format!(
+        "{system}://{user}@{servers}/{database}?{}",
+        parameters.join("&")
+    )
+}
+
+/// Whether a parameter such as `sslmode=require` has no say in where the rows go.
+fn is_tuning(parameter: &str) -> bool {
+    const WORDS: [&str; 4] = ["password", "ssl", "timeout", "application"];
+
+    let name = parameter
+        .split_once('=')
+        .map_or(parameter, |(name, _)| name);
+    let name = name.to_ascii_lowercase();
+    name.is_empty() || WORDS.iter().any(|word| name.contains(word))
+}
+
 fn server(text: &str, default_port: &str) -> String {
     // The colons of an IPv6 address are in brackets.
     let with_port = text.rsplit_once(':').filter(|_| !text.ends_with(']'));

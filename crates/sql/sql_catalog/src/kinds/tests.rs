@@ -169,6 +169,10 @@ fn a_target_stays_the_same_with_another_password_or_interval() {
     let cases = [
         ("JDBC (url = 'a', password = 'p')", r#"JDBC (url = 'a', "tasks.max" = '2')"#, true),
         ("FILES (url = 'a')", "FILES (url = './a', interval_ms = 5)", true),
+        ("FILES (url = 'a')", "FILES (url = 'a/')", true),
+        ("JDBC (url = 'postgres://u:old@localhost/d')", "JDBC (url = 'jdbc:postgresql://u:new@127.0.0.1:5432/d?sslmode=require', schema = 'public')", true),
+        ("JDBC (url = 'postgres://u@h/d')", "JDBC (url = 'postgres://u@h/d?currentSchema=s')", false),
+        ("JDBC (url = 'mysql://u@h/d')", "JDBC (url = 'mysql://u@h/e')", false),
         ("JDBC (url = 'a')", "JDBC (url = 'a', schema = 's')", false),
         ("FILES (url = 'a')", "FILES (url = 'a', format = 'csv')", false),
     ];

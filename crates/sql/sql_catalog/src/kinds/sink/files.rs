@@ -128,6 +128,7 @@ impl TargetKind for Files {
     }
 
     fn forget_tuning(&mut self) {
+        self.url = self.url.trim_end_matches('/').to_owned();
         self.partition_by = Partitioning::default();
     }
 

@@ -102,6 +102,8 @@ impl TargetKind for Iceberg {
     }
 
     fn forget_tuning(&mut self) {
+        let warehouse = self.warehouse.take();
+        self.warehouse = warehouse.map(|it| it.trim_end_matches('/').to_owned());
         self.partition_by = Partitioning::default();
     }
 

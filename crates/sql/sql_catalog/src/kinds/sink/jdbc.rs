@@ -5,7 +5,12 @@ use super::{
     target::{Input, TargetKind},
 };
 use crate::{
-    kinds::{CLASS, address::DatabaseAddress, given::GivenOptions, source::DatabaseSource},
+    kinds::{
+        CLASS,
+        address::{DatabaseAddress, canonical_url},
+        given::GivenOptions,
+        source::DatabaseSource,
+    },
     options::{
         declared::{PASSWORD, SCHEMA, URL, USER, options},
         invalid,
@@ -173,6 +178,13 @@ impl TargetKind for Jdbc {
     }
 
     fn forget_tuning(&mut self) {
+        if !self.is_sqlite() {
+            self.url = canonical_url(&self.url);
+        }
+        if self.url.starts_with("postgres") && self.schema.as_deref() == Some("public") {
+            self.schema = None;
+        }
+
         self.password = None;
         self.triggers = None;
         self.defaults.avoids_triggers = false;
