@@ -8,7 +8,7 @@ from decimal import Decimal
 
 import psycopg
 import pytest
-from sinks import DurableDev, await_finding, await_status, results
+from sinks import DurableDev, await_finding, await_status, execute, results
 from targets import Iceberg, MariaDb, MySql, Sqlite
 
 from suitekit.servers import folder
@@ -160,3 +160,16 @@ def test_the_targets_of_a_lost_data_folder_are_named_at_once():
             assert "cannot write yet" in warning and "drop it" in warning
         with pytest.raises(psycopg.Error, match="server's environment"):
             dev.query("CREATE SINK other FROM t INTO JDBC (url = SECRET 'env:ABSENT_URL')")
+
+
+def test_sampled_floats_that_no_decimal_holds_reach_a_lake(dev, name):
+    lake = Iceberg()
+    values = [1.2345678901234568e-05, 0.5]
+    dev.produce(f"{name}_in", [f'{{"x": {it!r}}}' for it in values])
+    execute(
+        dev,
+        f"CREATE SOURCE {name}_in FROM KAFKA",
+        f"CREATE SINK {name} FROM (SELECT x FROM {name}_in) INTO {lake.into}",
+        f"FLUSH {name}",
+    )
+    assert sorted(row["x"] for row in lake.read(name)) == values

@@ -70,16 +70,27 @@ impl JsonSurvey {
     }
 }
 
-/// Any number is `numeric`, because `10` may be followed by `10.5`.
+/// An integer is `numeric` too, because `10` may be followed by `10.5`.
 fn type_of(shape: &Shape) -> Type {
     match shape {
         Shape::Boolean => Type::Bool,
+        Shape::Number(numbers) if are_measurements(*numbers) => Type::Float8,
         Shape::Number(_) => Type::Numeric,
         Shape::String(Texts::Dates) => Type::Date,
         Shape::String(Texts::Timestamps) => Type::TimestampTz,
         Shape::String(_) => Type::Text,
         _ => Type::Jsonb,
     }
+}
+
+/// Whether a program has printed doubles, of which one does not fit the `decimal(38, 20)` that lakes
+/// and Avro get for a `numeric`. Their sinks would reject such records.
+fn are_measurements(numbers: Numbers) -> bool {
+    const WHOLE_DIGITS: i32 = 18;
+    const SCALE: i32 = 20;
+
+    let is_too_long = numbers.whole_digits > WHOLE_DIGITS || numbers.scale > SCALE;
+    numbers.are_doubles && numbers.has_floats && is_too_long
 }
 
 /// Returns a type with its modifier. Values that disagree are text.
