@@ -9,6 +9,7 @@ from targets import MariaDb, Postgres, Sqlite, Target
 
 from suitekit.processes import run
 from suitekit.servers import MAINSTEM
+from suitekit.waiting import until_matches
 
 FORUM = """
 CREATE TABLE {0}_posts (id int PRIMARY KEY, replies int NOT NULL, title text UNIQUE);
@@ -201,6 +202,15 @@ def test_a_rename_does_not_end_an_exception(dev, name):
     dev.query(f"ALTER TABLE {name}.tokens RENAME TO tickets")
     assert results(dev, name) == {"shown": "equal"}
     assert "drop that copy" in str(notices(dev, f"ALTER TABLE {name}.shown RENAME TO seen"))
+
+
+def test_a_named_table_does_not_vanish_unnoticed(dev, origin, name, follow):
+    origin.query(f"CREATE TABLE {name} (id int PRIMARY KEY)")
+    follow(name)
+    execute(dev, f"CREATE SINK {name} FROM SCHEMA {name} INTO {Sqlite().into}", f"FLUSH {name}")
+
+    origin.query(f"ALTER TABLE {name} RENAME TO {name}_renamed")
+    until_matches(lambda: dev.query(f"SHOW SOURCE {name}"), "is gone from the database")
 
 
 def test_a_sink_leaves_tables_out(dev, postgres, name, tmp_path):

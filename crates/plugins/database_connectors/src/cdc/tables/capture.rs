@@ -455,13 +455,15 @@ impl<'a> Capture<'a> {
     }
 
     fn report_tables(&self) {
+        let named = &self.source().tables;
         let mut status = self.context.status.lock();
         status.tables = self
             .tables
-            .values()
-            // Whatever reads a dropped table reports that itself.
-            .filter(|it| !it.is_dropped())
-            .map(|it| it.status(&self.writer))
+            .iter()
+            // Whatever reads a dropped table reports that itself. But one that `FOR TABLES` names may
+            // have been renamed, and the sink of a schema would leave its copy behind unnoticed.
+            .filter(|(id, table)| !table.is_dropped() || named.contains(*id))
+            .map(|(_, table)| table.status(&self.writer))
             .chain(self.withheld.iter().cloned())
             .chain(self.left_out.iter().filter_map(LeftOut::status))
             .collect();
