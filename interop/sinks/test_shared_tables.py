@@ -350,10 +350,11 @@ CHANGED_VALUES = {
         ("varchar(2)", "text", "'a '", "'ab '"),
         ("double(5, 2)", "float8", "1.14", "1.145"),
         ("enum('a', 'b')", "text", "'a'", "'A'"),
+        ("set('a', 'b')", "text", "'a,b'", "'b,a'"),
         ("binary(2)", "bytea", "'ab'", "'a'"),
         ("year", "int", "2024", "24"),
     ],
-    Sqlite: [("string", "text", "'123'", "'00123'")],
+    Sqlite: [("string", "text", "'123'", "'00123'"), ("json", "jsonb", "'[1.10]'", "'1.10'")],
 }
 
 

@@ -50,6 +50,8 @@ pub(super) enum Limit {
     FixedBytes(usize),
     /// MySQL's `ENUM` with this definition ignores case, and reads a number as a position.
     Labels(String),
+    /// MySQL's `SET` with this definition also sorts its members, and drops repeated ones.
+    Members(String),
     /// MySQL's `YEAR` adds a century to two digits.
     Year,
     /// A `uuid` in a key takes several spellings for one.
@@ -99,7 +101,8 @@ impl FoundType {
         let column = &layout.columns[position];
         let kind = element_kind(column);
         if dialect == Dialect::Sqlite {
-            let is_converted = kind.is_string() && has_numeric_affinity(&self.name);
+            let is_text = kind.is_string() || matches!(kind, Type::Json | Type::Jsonb);
+            let is_converted = is_text && has_numeric_affinity(&self.name);
             return is_converted.then_some(Limit::NumericAffinity);
         }
 
@@ -126,6 +129,7 @@ impl FoundType {
             }
             "binary" => self.size.map(Limit::FixedBytes),
             "enum" => Some(Limit::Labels(self.definition)),
+            "set" => Some(Limit::Members(self.definition)),
             "year" => Some(Limit::Year),
             "uuid" if kind.is_string() && layout.key.contains(&position) => Some(Limit::UuidKey),
             _ => None,
@@ -182,10 +186,16 @@ impl Limit {
             (Self::FixedBytes(length), Value::Text(text)) => text.as_str().len() < *length,
             (Self::FixedBytes(length), Value::Bytes(bytes)) => bytes.len() < *length,
             (Self::Labels(definition), Value::Text(text)) => lacks_label(definition, text.as_str()),
-            (Self::Labels(_), Value::Int(_) | Value::Bool(_) | Value::Numeric(_)) => true,
+            (Self::Members(definition), Value::Text(text)) => {
+                is_other_set(definition, text.as_str())
+            }
+            (
+                Self::Labels(_) | Self::Members(_),
+                Value::Int(_) | Value::Bool(_) | Value::Numeric(_),
+            ) => true,
             (Self::Year, Value::Int(year)) => (1..100).contains(year),
             (Self::UuidKey, Value::Text(text)) => !is_spelled_as_uuid(text.as_str()),
-            (Self::NumericAffinity, Value::Text(text)) => is_respelled_as_number(text.as_str()),
+            (Self::NumericAffinity, _) => is_respelled_as_number(&printed()),
             _ => false,
         }
     }
@@ -201,6 +211,7 @@ impl Limit {
             }
             Self::FixedBytes(_) => "give that column the type VARBINARY",
             Self::Labels(_) => "select a text that is exactly one of the labels of that ENUM",
+            Self::Members(_) => "select labels of that SET, each once and in its order",
             Self::Year => "select a year with four digits",
             Self::UuidKey => "cast it to uuid in the query, or give that column a type for texts",
             Self::NumericAffinity => "give that column the type TEXT",
@@ -234,6 +245,16 @@ fn is_rounded(number: f64, kind: Type, places: usize) -> bool {
 fn lacks_label(definition: &str, text: &str) -> bool {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, ' ' | '_' | '-');
     text.chars().all(is_plain) && !definition.contains(&format!("'{text}'"))
+}
+
+/// Whether a `SET` would print these members in another order or spelling.
+fn is_other_set(definition: &str, text: &str) -> bool {
+    let position = |member: &str| definition.find(&format!("'{member}'"));
+    let positions = Vec::from_iter(text.split(',').filter_map(position));
+    let is_ordered = positions.is_sorted_by(|one, next| one < next);
+
+    let has_stranger = text.split(',').any(|it| lacks_label(definition, it));
+    !text.is_empty() && (has_stranger || !is_ordered)
 }
 
 /// Whether a database prints this UUID in the same way.
