@@ -124,6 +124,22 @@ def test_an_index_that_cannot_serve_upserts_is_refused(dev, target, name):
         dev.query(f"CREATE SINK {name} FROM {name} INTO {target.into_with(SHARED)}")
 
 
+def test_a_copy_stops_at_a_key_that_is_only_a_prefix(dev, target, name):
+    if not isinstance(target, MariaDb):
+        pytest.skip("only MySQL has such an index")
+
+    key = "code varchar(9) COLLATE utf8mb4_nopad_bin, PRIMARY KEY (code(3))"
+    target.query(f"CREATE TABLE {name} (n int, {key})")
+    execute(
+        dev,
+        f"CREATE TABLE {name} (code text PRIMARY KEY, n int)",
+        f"INSERT INTO {name} VALUES ('abcd', 1), ('abce', 2)",
+        f"CREATE SINK {name} FROM {name} INTO {target.into}",
+    )
+    await_status(dev, name, "only a prefix")
+    assert numbers(target, name) == []
+
+
 def test_a_copy_stops_when_its_key_gets_another_collation(dev, target, name):
     if isinstance(target, Sqlite):
         pytest.skip("SQLite cannot alter a column")

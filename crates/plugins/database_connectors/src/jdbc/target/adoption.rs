@@ -183,6 +183,13 @@ impl Connection {
             )));
         }
 
+        // PostgreSQL's deferrable keys are among the quirks of a copy.
+        if self.sql.quoting.dialect == Dialect::Mysql
+            && let Some(problem) = self.flaw_of_key_index(layout).await?
+        {
+            return Err(Error::permanent(format!("the table `{name}` {problem}")));
+        }
+
         table.computed = self.computed_columns(layout).await?;
         if state.layout != *layout {
             state = State {

@@ -149,7 +149,10 @@ impl Connection {
 
     /// Says why the unique index on a layout's key cannot serve upserts, in words that follow the
     /// name of its table.
-    async fn flaw_of_key_index(&mut self, layout: &TableLayout) -> Result<Option<&'static str>> {
+    pub(super) async fn flaw_of_key_index(
+        &mut self,
+        layout: &TableLayout,
+    ) -> Result<Option<&'static str>> {
         // Each query returns the unique indexes, with a row for each column that says if it is flawed.
         let (query, problem) = match self.sql.quoting.dialect {
             // A sink that skips triggers can do without upserts; see `Quirks`.
