@@ -385,3 +385,33 @@ def test_an_array_whose_elements_would_be_cut_is_refused(dev, postgres, name):
     into = f"JDBC (url = '{postgres.url}', primary_key = 'id')"
     with pytest.raises(psycopg.Error, match="cannot hold the values of v"):
         dev.query(f"CREATE SINK {name} FROM {name} INTO {into}")
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+@pytest.mark.parametrize("kind", [Postgres, MariaDb])
+def test_a_time_without_a_zone_is_utc_in_any_session(dev, name, kind, is_shared):
+    target = kind()
+    if kind is Postgres:
+        target.query("ALTER ROLE CURRENT_USER SET TimeZone = 'Asia/Kolkata'")
+        columns = "a timestamptz, b timestamptz, c timestamp"
+        seconds = "extract(epoch FROM a) AS a, extract(epoch FROM b) AS b"
+    else:
+        target.query("SET GLOBAL time_zone = '+05:30'")
+        columns = "a timestamp NULL, b timestamp NULL, c datetime"
+        seconds = "unix_timestamp(a) AS a, unix_timestamp(b) AS b"
+    target.query(f"CREATE TABLE {name} (id int PRIMARY KEY, {columns})")
+
+    into = target.into_with("primary_key = 'id'") if is_shared else target.into
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY, a timestamp, b date, c timestamptz)",
+        f"INSERT INTO {name} VALUES (1, '1970-01-02 00:01', '1970-01-02', '1970-01-02 03:00+02')",
+        f"CREATE SINK {name} FROM {name} INTO {into}",
+        f"FLUSH {name}",
+    )
+    [row] = target.query(f"SELECT {seconds}, c FROM {name}")
+    assert (int(row["a"]), int(row["b"]), str(row["c"])) == (86460, 86400, "1970-01-02 01:00:00")
+    assert results(dev, name) == {name: "equal"}
+
+    dev.query(f"DROP SINK {name}")
+    target.stop()

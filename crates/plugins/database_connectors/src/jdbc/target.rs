@@ -670,7 +670,7 @@ impl Connection {
         let name = self.sql.name(&layout.name);
         let needs_utc = self.sql.quoting.dialect == Dialect::Mysql
             && (self.database.describe(&name).await?)
-                .is_some_and(|table| mysql_session::needs_utc(layout, &table));
+                .is_some_and(|table| mysql_session::needs_utc(&self.sql.options, layout, &table));
         if needs_utc {
             self.query(mysql_session::enter_utc()).await?;
         }

@@ -187,6 +187,32 @@ fn text_cell(value: &Value, kind: Type) -> Cell {
     }
 }
 
+/// Returns what a column of the kind `found` must get in place of a value without an offset, if
+/// PostgreSQL would read that in the time zone of its session.
+pub(super) fn with_utc_offset(column: &TargetColumn, found: &Kind, value: &Value) -> Option<Value> {
+    match found {
+        Kind::Array(elements) => with_utc_offset(column, elements, value),
+        Kind::Timestamp { zoned: true } | Kind::ZonedTime => {
+            let lacks_offset = column.column_type.base_name() != "timestamptz";
+            lacks_offset.then(|| marked_as_utc(value))
+        }
+        _ => None,
+    }
+}
+
+fn marked_as_utc(value: &Value) -> Value {
+    match value {
+        Value::Array(elements) => Value::array(elements.iter().map(marked_as_utc).collect()),
+        // The infinities take no offset.
+        Value::Date(i32::MIN | i32::MAX) | Value::Timestamp(i64::MIN | i64::MAX) => value.clone(),
+        Value::Date(_) | Value::Time(_) | Value::Timestamp(_) => {
+            let local = value.to_text(Type::Timestamp, &Zone::utc());
+            Value::from(format!("{local} +00"))
+        }
+        _ => value.clone(),
+    }
+}
+
 /// Fails for an exact number that a column of the kind `found` would round to a float.
 pub(super) fn check_number(
     dialect: Dialect,

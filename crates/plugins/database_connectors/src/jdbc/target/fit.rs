@@ -293,7 +293,9 @@ fn can_hold(found: &Kind, column: &TargetColumn, dialect: Dialect) -> bool {
         }
         Kind::Year => kind.is_integer(),
         Kind::Date => kind == Type::Date,
-        Kind::Time | Kind::ZonedTime => matches!(column.column_type.base_name(), "time" | "timetz"),
+        Kind::Time => column.column_type.base_name() == "time",
+        Kind::ZonedTime => matches!(column.column_type.base_name(), "time" | "timetz"),
+        // What lacks a time zone, here or there, is in UTC.
         Kind::Timestamp { .. } => matches!(kind, Type::Date | Type::Timestamp | Type::TimestampTz),
         Kind::Array(elements) => match columns::element_column(column) {
             Some(element) => can_hold(elements, &element, dialect),

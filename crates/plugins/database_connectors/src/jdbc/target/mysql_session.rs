@@ -3,7 +3,7 @@
 //! A `TIMESTAMP` takes and shows the time of the session's clock, and the sink has instants in UTC.
 //! The session is in UTC only while it needs that, because defaults and triggers read its clock too.
 
-use super::definitions::plain;
+use super::{definitions::plain, options::Options};
 use crate::database::{driver::Write, table::Table};
 use connect_api::table_sink::{TableLayout, Type};
 
@@ -11,10 +11,12 @@ use connect_api::table_sink::{TableLayout, Type};
 pub(super) const SETUP: &str = "SET @mainstem_own_zone = @@time_zone, \
     sql_mode = CONCAT(@@sql_mode, ',NO_AUTO_VALUE_ON_ZERO')";
 
-/// Whether a table has a `TIMESTAMP` for one of the instants of a layout.
-pub(super) fn needs_utc(layout: &TableLayout, table: &Table) -> bool {
-    let mut columns = layout.columns.iter();
-    columns.any(|it| it.kind() == Type::TimestampTz && table.instants.contains(&it.name))
+/// Whether a table has a `TIMESTAMP` for a column whose times are in UTC.
+pub(super) fn needs_utc(options: &Options, layout: &TableLayout, table: &Table) -> bool {
+    layout.columns.iter().any(|column| {
+        let is_in_utc = column.kind() == Type::TimestampTz || options.assumes_utc();
+        is_in_utc && table.instants.contains(&column.name)
+    })
 }
 
 pub(super) fn enter_utc() -> Write {

@@ -97,7 +97,10 @@ impl Receiver<'_> {
                         .map_err(|error| columns::in_row(error, layout, &values))?;
                 }
 
-                let value = columns::cell(dialect, column, &row[*at]);
+                let in_utc = found[*at]
+                    .filter(|_| sql.options.assumes_utc())
+                    .and_then(|there| columns::with_utc_offset(column, &there.kind, &row[*at]));
+                let value = columns::cell(dialect, column, in_utc.as_ref().unwrap_or(&row[*at]));
                 values.push(value.map_err(|error| columns::in_row(error, layout, &values))?);
             }
             cells.push(values);
@@ -114,7 +117,7 @@ impl Receiver<'_> {
                 .iter_mut()
                 .for_each(|write| sql.override_identity(&shape, write));
         }
-        if mysql_session::needs_utc(layout, self.table) {
+        if mysql_session::needs_utc(&sql.options, layout, self.table) {
             writes.insert(0, mysql_session::enter_utc());
             writes.push(mysql_session::leave_utc());
         }
