@@ -344,6 +344,9 @@ CHANGED_VALUES = {
         ("varchar(2)", "text", "'a '", "'ab '"),
         ("name", "text", "repeat('x', 63)", "repeat('x', 64)"),
         ("numeric(6, 2)[]", "numeric[]", "'{1.230, NULL}'", "'{1, 1.239}'"),
+        ("interval year", "interval", "'2 years'", "'14 months'"),
+        ("interval day", "interval", "'1 month 2 days'", "'36 hours'"),
+        ("interval hour to minute", "interval", "'1 day 02:03'", "'02:03:04'"),
         ("seconds", "timestamp", "'2024-01-01 10:00'", "'2024-01-01 10:00:00.7'"),
     ],
     MariaDb: [

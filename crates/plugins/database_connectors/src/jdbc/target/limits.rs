@@ -2,13 +2,13 @@
 //!
 //! A value that the database refuses by itself, such as a number that is too large, is left to it.
 
-use super::{Connection, Result};
+use super::{Connection, Result, options::Options};
 use crate::database::{address::Dialect, driver::Error};
 use connect_api::table_sink::{TableLayout, TargetColumn, Type, Value, Zone};
 use std::collections::BTreeMap;
 
 /// Each query returns the name of a column, that of its type, the places or the length of that, and
-/// the labels of an enum.
+/// its definition, which has the labels of an enum or the fields of an interval.
 ///
 /// This one follows domains and arrays down to their base type. A scale has 11 bits and a sign.
 const POSTGRES_QUERY: &str = "WITH RECURSIVE chain(name, id, modifier) AS (\
@@ -20,7 +20,8 @@ const POSTGRES_QUERY: &str = "WITH RECURSIVE chain(name, id, modifier) AS (\
     SELECT name, typname::text, CASE WHEN typname IN ('int2', 'int4', 'int8') THEN 0 \
     WHEN typname = 'name' THEN 63 WHEN typname = 'char' THEN 1 WHEN modifier < 0 THEN -1 \
     WHEN typname = 'numeric' THEN GREATEST((((modifier - 4) & 2047) # 1024) - 1024, 0) \
-    WHEN typname = 'varchar' THEN modifier - 4 ELSE modifier & 65535 END, ''::text \
+    WHEN typname = 'varchar' THEN modifier - 4 ELSE modifier & 65535 END, \
+    pg_catalog.format_type(id, modifier) \
     FROM chain JOIN pg_catalog.pg_type t ON t.oid = id WHERE typtype <> 'd' AND typcategory <> 'A'";
 
 const MYSQL_QUERY: &str = "SELECT column_name, CAST(data_type AS CHAR), \
@@ -30,6 +31,9 @@ const MYSQL_QUERY: &str = "SELECT column_name, CAST(data_type AS CHAR), \
 
 const SQLITE_QUERY: &str = "SELECT name, upper(type), -1, '' FROM pragma_table_xinfo(?)";
 
+const MICROS_PER_MINUTE: i64 = 60_000_000;
+const MICROS_PER_HOUR: i64 = 60 * MICROS_PER_MINUTE;
+
 /// By the names of their columns.
 pub(super) type Limits = BTreeMap<String, Limit>;
 
@@ -38,6 +42,8 @@ pub(super) type Limits = BTreeMap<String, Limit>;
 pub(super) enum Limit {
     /// It rounds seconds to so many places.
     SecondPlaces(usize),
+    /// It cuts an interval off after this field, as `interval day` does.
+    LastField(IntervalField),
     /// It rounds decimals to so many places.
     DecimalPlaces(usize),
     /// It rounds floats to so many places, as MySQL's `DOUBLE(10, 2)` does.
@@ -58,6 +64,45 @@ pub(super) enum Limit {
     UuidKey,
     /// SQLite makes a number of a text that looks like one.
     NumericAffinity,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum IntervalField {
+    Year,
+    Month,
+    Day,
+    Hour,
+    Minute,
+}
+
+impl IntervalField {
+    /// Returns the last field of a type such as `interval day to hour`, unless it has seconds.
+    fn last_in(definition: &str) -> Option<Self> {
+        match definition.strip_prefix("interval ")?.rsplit(' ').next()? {
+            "year" => Some(Self::Year),
+            "month" => Some(Self::Month),
+            "day" => Some(Self::Day),
+            "hour" => Some(Self::Hour),
+            "minute" => Some(Self::Minute),
+            _ => None,
+        }
+    }
+
+    /// Whether the interval with this text has a smaller field.
+    fn cuts(self, text: &str) -> bool {
+        let Ok(Value::Interval(interval)) = Value::parse(text, Type::Interval, &Zone::utc()) else {
+            return false;
+        };
+
+        let has_part_of_month = interval.days != 0 || interval.micros != 0;
+        match self {
+            Self::Year => interval.months % 12 != 0 || has_part_of_month,
+            Self::Month => has_part_of_month,
+            Self::Day => interval.micros != 0,
+            Self::Hour => interval.micros % MICROS_PER_HOUR != 0,
+            Self::Minute => interval.micros % MICROS_PER_MINUTE != 0,
+        }
+    }
 }
 
 /// A row of the queries.
@@ -106,6 +151,10 @@ impl FoundType {
             return is_converted.then_some(Limit::NumericAffinity);
         }
 
+        if let Some(field) = IntervalField::last_in(&self.definition) {
+            return Some(Limit::LastField(field));
+        }
+
         let declared_places = column
             .digits()
             .and_then(|(_, scale)| usize::try_from(scale).ok());
@@ -142,8 +191,16 @@ impl Limit {
     pub(super) fn affects_comparisons(&self) -> bool {
         !matches!(
             self,
-            Self::SecondPlaces(_) | Self::DecimalPlaces(_) | Self::Characters(_)
+            Self::SecondPlaces(_)
+                | Self::LastField(_)
+                | Self::DecimalPlaces(_)
+                | Self::Characters(_)
         )
+    }
+
+    /// Whether it stops a sink with these options. Release 0.5.0 has checked only seconds.
+    pub(super) fn stops(&self, options: &Options) -> bool {
+        matches!(self, Self::SecondPlaces(_)) || options.refuses_changed_rows()
     }
 
     /// Fails for a value that its column would change.
@@ -177,6 +234,9 @@ impl Limit {
             (Self::SecondPlaces(places) | Self::DecimalPlaces(places), _) => {
                 places_of(&printed()) > *places
             }
+            (Self::LastField(field), Value::Interval(_) | Value::Time(_) | Value::Text(_)) => {
+                field.cuts(&printed())
+            }
             (Self::FloatPlaces(places), Value::Float(number)) => is_rounded(*number, kind, *places),
             (Self::Characters(length), Value::Text(text)) => {
                 let text = text.as_str();
@@ -205,6 +265,9 @@ impl Limit {
             Self::SecondPlaces(_) => "give that column six places",
             Self::DecimalPlaces(_) | Self::FloatPlaces(_) => {
                 "round it in the query, or give that column more places"
+            }
+            Self::LastField(_) => {
+                "cut it with date_trunc in the query, or give that column the plain type interval"
             }
             Self::Characters(_) | Self::Bytes(_) => {
                 "shorten it in the query, or give that column a longer type"

@@ -110,6 +110,12 @@ impl Options {
         !self.is_old
     }
 
+    /// Whether the sink stops before a table changes or drops what it is given. An old sink goes on
+    /// until the upgrade is confirmed.
+    pub(super) fn refuses_changed_rows(&self) -> bool {
+        !self.is_old || self.is_upgrade_confirmed.load(Relaxed)
+    }
+
     pub(super) fn note_right_to_skip(&self, has_right: bool) {
         self.may_skip_triggers.store(has_right, Relaxed);
     }

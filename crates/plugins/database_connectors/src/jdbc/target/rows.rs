@@ -90,6 +90,7 @@ impl Receiver<'_> {
                 }
 
                 if let Some(limit) = self.limits.get(&column.name)
+                    && limit.stops(&sql.options)
                     && (change != Change::Delete || limit.affects_comparisons())
                 {
                     limit
