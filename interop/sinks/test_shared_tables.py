@@ -418,3 +418,20 @@ def test_a_time_without_a_zone_is_utc_in_any_session(dev, name, kind, is_shared)
 
     dev.query(f"DROP SINK {name}")
     target.stop()
+
+
+@pytest.mark.parametrize("resolution", ["REPLACE", "IGNORE"])
+def test_a_table_that_resolves_conflicts_silently_is_refused(dev, name, resolution):
+    target = Sqlite()
+    clause = f"ON CONFLICT {resolution}"
+    target.query(f"CREATE TABLE {name} (id int PRIMARY KEY, n int UNIQUE {clause.lower()})")
+    dev.query(f"CREATE TABLE {name} (id int PRIMARY KEY, n int)")
+    declare_events(dev, name, [1])
+
+    for source, into in [
+        (name, target.into),
+        (name, target.into_with("primary_key = 'id'")),
+        (f"(SELECT id, n FROM {name}_in)", target.into),
+    ]:
+        with pytest.raises(psycopg.Error, match=clause):
+            dev.query(f"CREATE SINK {name} FROM {source} INTO {into}")

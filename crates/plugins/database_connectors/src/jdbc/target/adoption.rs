@@ -11,7 +11,7 @@ use super::{
 };
 use crate::database::{
     address::Dialect,
-    driver::{Error, Row},
+    driver::{Error, Row, Write},
     names::TableName,
     table::Table,
 };
@@ -110,6 +110,33 @@ impl Connection {
         )))
     }
 
+    /// A table of SQLite can resolve a conflict by deleting another row, or by skipping the sink's.
+    /// `INSERT OR ABORT` would prevent that, but would also override the clauses in its triggers.
+    pub(super) async fn obstacle_in_conflict_clauses(
+        &mut self,
+        name: &TableName,
+    ) -> Result<Option<String>> {
+        const DEFINITION: &str =
+            "SELECT sql FROM sqlite_master WHERE type = 'table' AND name = ? COLLATE NOCASE";
+
+        if self.sql.quoting.dialect != Dialect::Sqlite || !self.sql.options.refuses_changed_rows() {
+            return Ok(None);
+        }
+        let query = Write::new(DEFINITION.to_owned(), self.sql.quoting.parameters(name));
+        let rows = self.query(query).await?;
+
+        let resolution = rows
+            .first()
+            .and_then(|row| silent_resolution(&row[0].to_string()));
+        Ok(resolution.map(|resolution| {
+            format!(
+                "the table `{name}` has a constraint with ON CONFLICT {resolution}, which can drop \
+                 or change rows without an error; create the table again without that clause, or \
+                 choose another table"
+            )
+        }))
+    }
+
     async fn check_replica_role(&mut self) -> Result<()> {
         let Some(statement) = self.sql.replica_role() else {
             return Ok(());
@@ -183,6 +210,10 @@ impl Connection {
             )));
         }
 
+        if let Some(obstacle) = self.obstacle_in_conflict_clauses(&name).await? {
+            return Err(Error::permanent(obstacle));
+        }
+
         // PostgreSQL's deferrable keys are among the quirks of a copy.
         if self.sql.quoting.dialect == Dialect::Mysql
             && let Some(problem) = self.flaw_of_key_index(layout).await?
@@ -227,6 +258,9 @@ impl Connection {
                 "a sink has created the table `{name}`, perhaps under another name; \
                  drop it, or choose another table or schema"
             )));
+        }
+        if let Some(obstacle) = self.obstacle_in_conflict_clauses(&name).await? {
+            return Ok(Some(obstacle));
         }
         let quirks = self.quirks(&name).await?;
         if let Some(obstacle) = self.obstacle_in(quirks, table) {
@@ -275,5 +309,18 @@ fn obstacle_in_key(settings: &Settings, name: &str, table: &Table) -> Option<Str
             "the table `{name}` has no column _key; name the columns that identify a row, \
              as in primary_key = '{key}'"
         )
+    })
+}
+
+/// Returns the word after an `ON CONFLICT` in the definition of a table, if that raises no error.
+fn silent_resolution(definition: &str) -> Option<&'static str> {
+    let definition = definition.to_ascii_uppercase();
+    let parts = definition.split(|it: char| !it.is_alphanumeric() && it != '_');
+    let words = Vec::from_iter(parts.filter(|it| !it.is_empty()));
+
+    words.windows(3).find_map(|window| match window {
+        ["ON", "CONFLICT", "REPLACE"] => Some("REPLACE"),
+        ["ON", "CONFLICT", "IGNORE"] => Some("IGNORE"),
+        _ => None,
     })
 }

@@ -135,6 +135,10 @@ impl Connection {
             return Ok(say(problem.to_owned()));
         }
 
+        if let Some(obstacle) = self.obstacle_in_conflict_clauses(&name).await? {
+            return Ok(Some(obstacle));
+        }
+
         // The sink chooses the topic of an event, which is the same for all its rows.
         let mut collations = self.key_equality(layout, table).await?.collations;
         collations.retain(|column, _| PLACE.iter().all(|(name, _)| column != name));

@@ -165,6 +165,10 @@ impl Connection {
             return Ok(None);
         }
 
+        if is_adopted && self.obstacle_in_conflict_clauses(&name).await?.is_some() {
+            return Ok(None);
+        }
+
         if is_adopted && !is_shared {
             table.computed = self.computed_columns(layout).await?;
         }
