@@ -435,3 +435,14 @@ def test_a_table_that_resolves_conflicts_silently_is_refused(dev, name, resoluti
     ]:
         with pytest.raises(psycopg.Error, match=clause):
             dev.query(f"CREATE SINK {name} FROM {source} INTO {into}")
+
+
+def test_columns_that_differ_in_case_need_a_target_that_tells_them_apart(dev, target, name):
+    dev.query(f'CREATE TABLE {name} (id int PRIMARY KEY, n int, "N" int)')
+    create = f"CREATE SINK {name} FROM {name} INTO {target.into}"
+    if isinstance(target, Postgres):
+        dev.query(create)
+        assert results(dev, name) == {name: "equal"}
+    else:
+        with pytest.raises(psycopg.Error, match="cannot have both n and N"):
+            dev.query(create)

@@ -27,6 +27,11 @@ impl Connection {
         settings: &Settings,
         names: &[String],
     ) -> Result<Vec<String>> {
+        let announced = announced_columns(settings).unwrap_or_default();
+        if let Some(obstacle) = self.sql.obstacle_in_names(&announced) {
+            return Ok(vec![obstacle]);
+        }
+
         self.check_replica_role().await?;
         let has_states = self
             .database

@@ -11,6 +11,7 @@ use crate::{
     jdbc::{select::placeholder, write::Shape},
 };
 use connect_api::table_sink::{TableLayout, TargetColumn, Type};
+use std::collections::BTreeMap;
 use table::source::short_name;
 
 /// PostgreSQL cuts longer names off.
@@ -81,6 +82,10 @@ impl Definitions {
     }
 
     pub(super) fn check_names(&self, layout: &TableLayout) -> Result<(), Error> {
+        if let Some(obstacle) = self.obstacle_in_names(&layout.columns) {
+            return Err(Error::permanent(obstacle));
+        }
+
         let table = self.name(&layout.name).name;
         let mut names = layout.columns.iter().map(|it| &it.name);
         let too_long =
@@ -92,6 +97,26 @@ impl Definitions {
             ))),
             None => Ok(()),
         }
+    }
+
+    /// Says which two columns the database would take for one.
+    pub(super) fn obstacle_in_names(&self, columns: &[TargetColumn]) -> Option<String> {
+        let mut seen = BTreeMap::new();
+        for column in columns {
+            let name = &column.name;
+            let folded = match self.quoting.dialect {
+                Dialect::Postgres => return None,
+                Dialect::Mysql => name.to_lowercase(),
+                Dialect::Sqlite => name.to_ascii_lowercase(),
+            };
+            if let Some(other) = seen.insert(folded, name) {
+                return Some(format!(
+                    "the target ignores the case of names, so it cannot have both {other} and \
+                     {name}; rename one with AS in the sink's query"
+                ));
+            }
+        }
+        None
     }
 
     pub(super) fn create_namespace(&self, name: &TableName) -> Option<String> {
