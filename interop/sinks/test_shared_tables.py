@@ -214,9 +214,14 @@ def test_another_spelling_of_the_target_repeats_no_event(dev, postgres, name):
         f"{create} (url = '{postgres.url}')",
         f"FLUSH {name}",
         f"DROP SINK {name}",
-        f"{create} (url = '{other_url}', schema = 'public')",
-        f"FLUSH {name}",
     )
+
+    # The user's search_path could have chosen another schema.
+    with_schema = f"{create} (url = '{other_url}', schema = 'public')"
+    with pytest.raises(psycopg.Error, match="a target that may be this one"):
+        dev.query(with_schema)
+
+    execute(dev, f"{create} (url = '{other_url}')", with_schema, f"FLUSH {name}")
     assert postgres.query(f"SELECT id FROM {name}") == [(1,)]
 
 

@@ -147,6 +147,13 @@ impl ManagedConnector {
         sinks.is_some_and(|(sink, other)| sink.shares_target_with(other))
     }
 
+    /// Whether both are sinks whose options leave it open if they have the same target.
+    pub fn is_target_in_doubt(&self, other: &Self) -> bool {
+        let sinks = self.sink().zip(other.sink());
+        let may_share = sinks.is_some_and(|(sink, other)| sink.may_share_target_with(other));
+        may_share && !self.shares_target_with(other)
+    }
+
     /// Whether it merges the schemas of a database, although a new sink would keep them.
     pub fn needs_merge_option(&self) -> bool {
         matches!(self.role, Role::SchemaSink { .. })

@@ -1,4 +1,5 @@
-//! Tells whether two URLs name the same database, however they spell it. It resolves no name.
+//! Tells whether two URLs name the same database or folder, however they spell it. It resolves no
+//! name.
 use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
@@ -45,9 +46,16 @@ impl DatabaseAddress {
     }
 }
 
-/// Returns one spelling for all URLs with which a user reaches a database. An unknown parameter
-/// stays, because it could choose a server or a schema.
-pub(super) fn canonical_url(url: &str) -> String {
+/// Whether the user who logs in has a say in where the rows go, as by PostgreSQL's `search_path`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum UserRole {
+    ChoosesSchema,
+    OnlyLogsIn,
+}
+
+/// Returns one spelling for all URLs that reach the same tables. An unknown parameter stays,
+/// because it could choose a server or a schema.
+pub(super) fn canonical_url(url: &str, role: UserRole) -> String {
     let Some((scheme, rest)) = url.trim().split_once("://") else {
         return url.to_owned();
     };
@@ -59,9 +67,13 @@ pub(super) fn canonical_url(url: &str) -> String {
 
     let (place, parameters) = rest.split_once('?').unwrap_or((rest, ""));
     let login = place.rsplit_once('@').map_or("", |(login, _)| login);
-    let user = login.split_once(':').map_or(login, |(user, _)| user);
+    let mut user = login.split_once(':').map_or(login, |(user, _)| user);
 
     let mut parameters = Vec::from_iter(parameters.split('&').filter(|it| !is_tuning(it)));
+    if role == UserRole::OnlyLogsIn {
+        user = "";
+        parameters.retain(|it| !it.starts_with("user="));
+    }
     parameters.sort_unstable();
 
     let DatabaseAddress { servers, database } = DatabaseAddress::of(url);
@@ -70,6 +82,30 @@ pub(super) fn canonical_url(url: &str) -> String {
         "{system}://{user}@{servers}/{database}?{}",
         parameters.join("&")
     )
+}
+
+/// Whether two paths are the same in some working directory. Only the worker knows its own.
+pub(super) fn may_be_same_path(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(|it| it.trim_start_matches("file:"));
+    let own_names = names_in_path(one);
+    let other_names = names_in_path(other);
+
+    let is_relative = |path: &str| !path.starts_with('/') && !path.contains(':');
+    own_names == other_names
+        || (is_relative(one) && other.starts_with('/') && other_names.ends_with(&own_names))
+        || (is_relative(other) && one.starts_with('/') && own_names.ends_with(&other_names))
+}
+
+fn names_in_path(path: &str) -> Vec<&str> {
+    let mut names = Vec::new();
+    for name in path.split('/') {
+        match name {
+            "" | "." => {}
+            ".." => _ = names.pop(),
+            _ => names.push(name),
+        }
+    }
+    names
 }
 
 /// Whether a parameter such as `sslmode=require` has no say in where the rows go.

@@ -13,7 +13,10 @@ pub mod search;
 pub mod snowflake;
 pub mod target;
 
-use super::given::{GivenOptions, is_reserved, only_for_plain_connectors};
+use super::{
+    address::may_be_same_path,
+    given::{GivenOptions, is_reserved, only_for_plain_connectors},
+};
 use crate::options::{
     Declaration,
     declared::options,
@@ -353,9 +356,35 @@ impl Sink {
     }
 
     /// Whether the two write to the same target. In doubt they do not, because a new target must
-    /// get all events.
+    /// get all events; see [`Self::may_share_target_with`].
     pub fn shares_target_with(&self, other: &Self) -> bool {
         self.without_tuning().settings() == other.without_tuning().settings()
+    }
+
+    /// Whether the two write to the same target, or would in some working directory or with some
+    /// `search_path`.
+    pub fn may_share_target_with(&self, other: &Self) -> bool {
+        let mut moved = self.clone();
+        match (&mut moved.target, &other.target) {
+            (Target::Jdbc(own), Target::Jdbc(others)) if own.may_have_place_of(others) => {
+                own.url.clone_from(&others.url);
+                own.user.clone_from(&others.user);
+                own.schema.clone_from(&others.schema);
+            }
+            (Target::Files(own), Target::Files(others))
+                if may_be_same_path(&own.url, &others.url) =>
+            {
+                own.url.clone_from(&others.url);
+            }
+            (Target::Iceberg(own), Target::Iceberg(others)) => {
+                let paths = own.warehouse.as_deref().zip(others.warehouse.as_deref());
+                if paths.is_some_and(|(one, another)| may_be_same_path(one, another)) {
+                    own.warehouse.clone_from(&others.warehouse);
+                }
+            }
+            _ => {}
+        }
+        moved.shares_target_with(other)
     }
 
     fn without_tuning(&self) -> Self {

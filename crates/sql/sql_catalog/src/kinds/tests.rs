@@ -170,7 +170,9 @@ fn a_target_stays_the_same_with_another_password_or_interval() {
         ("JDBC (url = 'a', password = 'p')", r#"JDBC (url = 'a', "tasks.max" = '2')"#, true),
         ("FILES (url = 'a')", "FILES (url = './a', interval_ms = 5)", true),
         ("FILES (url = 'a')", "FILES (url = 'a/')", true),
-        ("JDBC (url = 'postgres://u:old@localhost/d')", "JDBC (url = 'jdbc:postgresql://u:new@127.0.0.1:5432/d?sslmode=require', schema = 'public')", true),
+        ("JDBC (url = 'postgres://u:old@localhost/d')", "JDBC (url = 'jdbc:postgresql://u:new@127.0.0.1:5432/d?sslmode=require')", true),
+        ("JDBC (url = 'postgres://u@h/d', schema = 's')", "JDBC (url = 'postgres://h/d', user = 'v', schema = 's')", true),
+        ("JDBC (url = 'mysql://u@h/d')", "JDBC (url = 'jdbc:mariadb://h/d?user=v')", true),
         ("JDBC (url = 'postgres://u@h/d')", "JDBC (url = 'postgres://u@h/d?currentSchema=s')", false),
         ("JDBC (url = 'mysql://u@h/d')", "JDBC (url = 'mysql://u@h/e')", false),
         ("JDBC (url = 'a')", "JDBC (url = 'a', schema = 's')", false),
@@ -181,6 +183,32 @@ fn a_target_stays_the_same_with_another_password_or_interval() {
             .unwrap()
             .shares_target_with(&events(other).unwrap());
         assert_eq!(is_same, expected, "{other}");
+    }
+}
+
+#[test]
+fn a_working_directory_or_a_search_path_leaves_a_target_in_doubt() {
+    #[rustfmt::skip]
+    let cases = [
+        ("FILES (url = 'a/b')", "FILES (url = '/w/a/b/')", true),
+        ("FILES (url = 'a/b')", "FILES (url = '/w/b')", false),
+        ("FILES (url = '/a')", "FILES (url = '/w/a')", false),
+        ("FILES (url = 'a')", "FILES (url = 's3://b/a')", false),
+        ("ICEBERG (warehouse = '../a')", "ICEBERG (warehouse = 'file:///w/a')", true),
+        ("JDBC (url = 'sqlite:a.db')", "JDBC (url = 'jdbc:sqlite:/w/a.db')", true),
+        ("JDBC (url = 'sqlite:a.db')", "JDBC (url = 'sqlite:/w/b.db')", false),
+        ("JDBC (url = 'postgres://u@h/d')", "JDBC (url = 'postgres://v@h/d')", true),
+        ("JDBC (url = 'postgres://u@h/d')", "JDBC (url = 'postgres://u@h/d', schema = 'public')", true),
+        ("JDBC (url = 'postgres://u@h/d')", "JDBC (url = 'postgres://u@h/e')", false),
+        ("JDBC (url = 'postgres://h/d', schema = 's')", "JDBC (url = 'postgres://h/d', schema = 't')", false),
+        ("JDBC (url = 'mysql://h/d')", "JDBC (url = 'mysql://h/e', schema = 'd')", true),
+        ("JDBC (url = 'mysql://h/d')", "JDBC (url = 'mysql://h/d', schema = 'e')", false),
+    ];
+    for (one, other, expected) in cases {
+        let [first, second] = [one, other].map(|it| events(it).unwrap());
+        assert!(!first.shares_target_with(&second), "{other}");
+        assert_eq!(first.may_share_target_with(&second), expected, "{other}");
+        assert_eq!(second.may_share_target_with(&first), expected, "{other}");
     }
 }
 

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     kinds::{
         CLASS,
-        address::{DatabaseAddress, canonical_url},
+        address::{DatabaseAddress, UserRole, canonical_url, may_be_same_path},
         given::GivenOptions,
         source::DatabaseSource,
     },
@@ -178,11 +178,14 @@ impl TargetKind for Jdbc {
     }
 
     fn forget_tuning(&mut self) {
+        let role = if self.is_mysql() || self.schema.is_some() {
+            self.user = None;
+            UserRole::OnlyLogsIn
+        } else {
+            UserRole::ChoosesSchema
+        };
         if !self.is_sqlite() {
-            self.url = canonical_url(&self.url);
-        }
-        if self.url.starts_with("postgres") && self.schema.as_deref() == Some("public") {
-            self.schema = None;
+            self.url = canonical_url(&self.url, role);
         }
 
         self.password = None;
@@ -261,6 +264,36 @@ impl Jdbc {
 
     pub fn is_sqlite(&self) -> bool {
         self.plain_url().starts_with("sqlite:")
+    }
+
+    fn is_mysql(&self) -> bool {
+        let url = self.plain_url();
+        url.starts_with("mysql") || url.starts_with("mariadb")
+    }
+
+    /// Whether the two can reach the same tables, depending on what only the worker or the database
+    /// knows: a working directory, or a user's `search_path`.
+    pub(super) fn may_have_place_of(&self, other: &Self) -> bool {
+        if let Some((own, others)) = self.sqlite_file().zip(other.sqlite_file()) {
+            return may_be_same_path(own, others);
+        }
+
+        let own = DatabaseAddress::of(&self.url);
+        let others = DatabaseAddress::of(&other.url);
+        let may_have_same_schema = if self.is_mysql() {
+            // Its schemas are databases.
+            let database = self.schema.as_ref().unwrap_or(&own.database);
+            database == other.schema.as_ref().unwrap_or(&others.database)
+        } else {
+            let is_open = self.schema.is_none() || other.schema.is_none();
+            own.database == others.database && (is_open || self.schema == other.schema)
+        };
+        own.has_server_of(&others) && may_have_same_schema
+    }
+
+    fn sqlite_file(&self) -> Option<&str> {
+        let rest = self.plain_url().strip_prefix("sqlite:")?;
+        rest.split('?').next()
     }
 
     /// Whether only the worker can tell the kind of the target's database.

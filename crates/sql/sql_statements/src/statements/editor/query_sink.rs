@@ -146,10 +146,16 @@ impl Editor<'_> {
             let earlier = it.connector.as_ref();
             earlier.is_some_and(|old| old.shares_target_with(&new.connector))
         };
-        match self.predecessor(&new.view, has_same_target)? {
-            Some(dropped) => self.query_sink_with(create, dropped.view.read_topic()),
-            None => Ok(new),
+        if let Some(dropped) = self.predecessor(&new.view, has_same_target)? {
+            return self.query_sink_with(create, dropped.view.read_topic());
         }
+
+        let is_target_in_doubt = |it: &DroppedSink| {
+            let earlier = it.connector.as_ref();
+            earlier.is_some_and(|old| old.is_target_in_doubt(&new.connector))
+        };
+        self.check_doubtful_targets(&new.view, is_target_in_doubt)?;
+        Ok(new)
     }
 
     fn query_sink_with(&self, create: &CreateSink, topic: Option<&str>) -> Result<QuerySink> {

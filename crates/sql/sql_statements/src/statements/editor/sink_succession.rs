@@ -32,6 +32,15 @@ enum SinkTarget {
     Connector(Arc<ManagedConnector>),
 }
 
+/// Why a new sink neither goes on after a dropped one of the same events, nor begins anew unasked.
+#[derive(Clone, Copy)]
+enum Doubt {
+    /// With another name and another query, it may be an edit of the dropped one, or a further sink.
+    Identity,
+    /// Its target may be that of the dropped one in another spelling, or another.
+    Target,
+}
+
 impl SinkTarget {
     fn of(objects: &Objects, name: &Name) -> Option<Self> {
         if let Some(connector) = objects.find_sink(name, &[]) {
@@ -142,13 +151,35 @@ impl Editor<'_> {
             return Ok(can_go_on.then_some(dropped));
         }
 
-        let settings = HistorySettings::of(self.scope.engine(), &self.scope.client.session);
-        if !options.accepts_loss && !settings.discards_after_drop {
+        if !options.accepts_loss {
             for dropped in &candidates {
-                self.check_no_repetition(dropped, &compiled)?;
+                self.check_no_repetition(dropped, &compiled, Doubt::Identity)?;
             }
         }
         Ok(None)
+    }
+
+    /// Refuses a sink without a predecessor if its target may have the events of a dropped one.
+    pub(super) fn check_doubtful_targets(
+        &self,
+        view: &Relation,
+        is_target_in_doubt: impl Fn(&DroppedSink) -> bool,
+    ) -> Result<()> {
+        let mut candidates = self.sinks_that_can_return();
+        candidates.retain(is_target_in_doubt);
+        if candidates.is_empty() {
+            return Ok(());
+        }
+
+        let mut objects = self.objects.clone();
+        objects.put(view.clone());
+        let (compiled, options) = self.scope.with(&objects)?.compile(view)?;
+        if !options.accepts_loss {
+            for dropped in &candidates {
+                self.check_no_repetition(dropped, &compiled, Doubt::Target)?;
+            }
+        }
+        Ok(())
     }
 
     fn can_go_on_after(&self, dropped: &DroppedSink, plan: &ViewPlan) -> Result<bool> {
@@ -165,9 +196,18 @@ impl Editor<'_> {
         client.control.wait(can_return)?
     }
 
-    /// With another name and another query, a sink of the same events may be an edit of the dropped
-    /// one, or a further sink. The first must go on, and the second must begin anew.
-    fn check_no_repetition(&self, dropped: &DroppedSink, new: &CompiledView) -> Result<()> {
+    /// Refuses a sink of the same events as a dropped one, unless the session discards history.
+    fn check_no_repetition(
+        &self,
+        dropped: &DroppedSink,
+        new: &CompiledView,
+        doubt: Doubt,
+    ) -> Result<()> {
+        let settings = HistorySettings::of(self.scope.engine(), &self.scope.client.session);
+        if settings.discards_after_drop {
+            return Ok(());
+        }
+
         let Some(earlier) = dropped.view.definition() else {
             return Ok(());
         };
@@ -181,18 +221,28 @@ impl Editor<'_> {
         }
 
         let name = dropped.view.full_name();
-        let message = format!(
-            "the sink {name} has written events of the topic {topic} to this target, and one with \
-             another name and another query could repeat them"
-        );
+        let (danger, way_to_go_on) = match doubt {
+            Doubt::Identity => (
+                "this target, and one with another name and another query could repeat them",
+                "keep its name or its query, and change the other one afterwards",
+            ),
+            Doubt::Target => (
+                "a target that may be this one with another path, user or schema, so a new sink \
+                 could repeat them",
+                "give the target as that sink had it, and change it afterwards with CREATE OR \
+                 REPLACE SINK",
+            ),
+        };
+        let message =
+            format!("the sink {name} has written events of the topic {topic} to {danger}");
         let way_to_repeat = if self.scope.client.access.applies_file {
             "add accept_loss = true to its options".to_owned()
         } else {
             format!("first run SET {HISTORY} = 'discard'")
         };
         let hint = format!(
-            "To go on after them, keep its name or its query, and change the other one afterwards. \
-             To read the topic from its start, {way_to_repeat}."
+            "To go on after them, {way_to_go_on}. To read the topic from its start, \
+             {way_to_repeat}."
         );
         Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message).with_hint(hint))
     }
