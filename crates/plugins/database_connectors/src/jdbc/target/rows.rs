@@ -1,10 +1,16 @@
 //! Pure: the statements that write some rows of a sink's table.
 
 use super::{
-    Result, columns, definitions::Definitions, limits::Limits, mysql_session, quirks::Quirks,
+    Result, columns,
+    definitions::Definitions,
+    limits::{Limit, Limits},
+    mysql_session,
+    quirks::Quirks,
 };
 use crate::{
     database::{
+        cell::Cell,
+        column::Kind,
         driver::{Error, ErrorClass, Row, Write},
         names::TableName,
         table::Table,
@@ -16,7 +22,7 @@ use crate::{
         write::{Change, Shape},
     },
 };
-use connect_api::table_sink::{TableLayout, TargetRow};
+use connect_api::table_sink::{TableLayout, TargetColumn, TargetRow, Value};
 
 /// A table that takes the rows of a layout.
 pub(super) struct Receiver<'a> {
@@ -35,6 +41,18 @@ pub(super) struct Suspects {
     duplicate_remedy: Option<&'static str>,
     has_zero_date: bool,
     has_refused_upsert: bool,
+}
+
+/// A column of a statement, with all that is the same for each of its values.
+struct Parameter<'a> {
+    /// The position of its values in the rows.
+    position: usize,
+    column: &'a TargetColumn,
+    /// Its type in the target's table.
+    found: Option<&'a Kind>,
+    is_padded_key: bool,
+    /// What its values must fit.
+    limit: Option<&'a Limit>,
 }
 
 impl Receiver<'_> {
@@ -73,36 +91,16 @@ impl Receiver<'_> {
         suspects.has_refused_upsert |= change == Change::Upsert && self.quirks.refuses_upserts;
         suspects.has_zero_date |= rows.iter().any(|row| columns::has_zero_date(layout, row));
 
-        let dialect = sql.quoting.dialect;
-        let found = Vec::from_iter(layout.columns.iter().map(|it| self.table.column(&it.name)));
+        let positions = layout.key.iter().chain(&others);
+        let parameters = Vec::from_iter(positions.map(|at| self.parameter(sql, change, *at)));
         let mut cells = Vec::with_capacity(rows.len());
         for row in rows {
             let mut values = Row::with_capacity(row.len());
-            for at in layout.key.iter().chain(&others) {
-                let column = &layout.columns[*at];
-                if let Some(there) = found[*at] {
-                    columns::check_number(dialect, column, &there.kind, &row[*at])
-                        .map_err(|error| columns::in_row(error, layout, &values))?;
-                }
-
-                if self.table.padded_keys.contains(&column.name) {
-                    sql.check_padded_key(column, &row[*at])?;
-                }
-
-                if let Some(limit) = self.limits.get(&column.name)
-                    && limit.stops(&sql.options)
-                    && (change != Change::Delete || limit.affects_comparisons())
-                {
-                    limit
-                        .check(column, &row[*at])
-                        .map_err(|error| columns::in_row(error, layout, &values))?;
-                }
-
-                let in_utc = found[*at]
-                    .filter(|_| sql.options.assumes_utc())
-                    .and_then(|there| columns::with_utc_offset(column, &there.kind, &row[*at]));
-                let value = columns::cell(dialect, column, in_utc.as_ref().unwrap_or(&row[*at]));
-                values.push(value.map_err(|error| columns::in_row(error, layout, &values))?);
+            for parameter in &parameters {
+                let cell = parameter.cell(sql, &row[parameter.position], |error| {
+                    columns::in_row(error, layout, &values)
+                })?;
+                values.push(cell);
             }
             cells.push(values);
         }
@@ -123,6 +121,50 @@ impl Receiver<'_> {
             writes.push(mysql_session::leave_utc());
         }
         Ok(writes)
+    }
+
+    fn parameter(&self, sql: &Definitions, change: Change, position: usize) -> Parameter<'_> {
+        let column = &self.layout.columns[position];
+        let limit = self.limits.get(&column.name).filter(|limit| {
+            limit.stops(&sql.options) && (change != Change::Delete || limit.affects_comparisons())
+        });
+
+        Parameter {
+            position,
+            column,
+            found: self.table.column(&column.name).map(|it| &it.kind),
+            is_padded_key: self.table.padded_keys.contains(&column.name),
+            limit,
+        }
+    }
+}
+
+impl Parameter<'_> {
+    /// Fails for a value that the target would change. `in_row` adds the row's key to an error.
+    fn cell(
+        &self,
+        sql: &Definitions,
+        value: &Value,
+        in_row: impl Fn(Error) -> Error,
+    ) -> Result<Cell> {
+        let dialect = sql.quoting.dialect;
+        let column = self.column;
+
+        if let Some(found) = self.found {
+            columns::check_number(dialect, column, found, value).map_err(&in_row)?;
+        }
+        if self.is_padded_key {
+            sql.check_padded_key(column, value)?;
+        }
+        if let Some(limit) = self.limit {
+            limit.check(column, value).map_err(&in_row)?;
+        }
+
+        let in_utc = self
+            .found
+            .filter(|_| sql.options.assumes_utc())
+            .and_then(|found| columns::with_utc_offset(column, found, value));
+        columns::cell(dialect, column, in_utc.as_ref().unwrap_or(value)).map_err(in_row)
     }
 }
 
