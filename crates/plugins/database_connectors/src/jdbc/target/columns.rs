@@ -136,6 +136,20 @@ pub(super) fn cell(dialect: Dialect, column: &TargetColumn, value: &Value) -> Re
     })
 }
 
+/// Returns a cell that PostgreSQL takes in binary form for a column of this type, if there is one.
+pub(super) fn binary_cell(value: &Value, kind: Type) -> Option<Cell> {
+    Some(match (value, kind) {
+        (Value::Bool(truth), Type::Bool) => Cell::Boolean(*truth),
+        (Value::Int(number), Type::Int2 | Type::Int4 | Type::Int8) => Cell::Integer(*number),
+        (Value::Float(number), Type::Float8) => Cell::Float(*number),
+        (Value::Date(days), Type::Date) => Cell::Date(*days),
+        (Value::Time(micros), Type::Time) => Cell::Time(*micros),
+        (Value::Timestamp(micros), Type::Timestamp) => Cell::Local(*micros),
+        (Value::Timestamp(micros), Type::TimestampTz) => Cell::Instant(*micros),
+        _ => return None,
+    })
+}
+
 /// Returns `None` if the column in MySQL or SQLite cannot hold the value.
 fn native_cell(dialect: Dialect, column: &TargetColumn, value: &Value) -> Option<Cell> {
     let kind = column.kind();

@@ -53,6 +53,8 @@ struct Parameter<'a> {
     is_padded_key: bool,
     /// What its values must fit.
     limit: Option<&'a Limit>,
+    /// Whether its values can go to PostgreSQL without being printed.
+    is_binary: bool,
 }
 
 impl Receiver<'_> {
@@ -129,12 +131,19 @@ impl Receiver<'_> {
             limit.stops(&sql.options) && (change != Change::Delete || limit.affects_comparisons())
         });
 
+        // A column of another type needs the text, which PostgreSQL reads as that type.
+        let element = self.table.element_types.get(&column.name);
+        let has_same_type = element.is_some_and(|it| it.id == column.kind().oid());
+        // Errors show the key of a row, and only an integer has the same text in both forms.
+        let needs_text = self.layout.key.contains(&position) && !column.kind().is_integer();
+
         Parameter {
             position,
             column,
             found: self.table.column(&column.name).map(|it| &it.kind),
             is_padded_key: self.table.padded_keys.contains(&column.name),
             limit,
+            is_binary: has_same_type && !needs_text,
         }
     }
 }
@@ -158,6 +167,12 @@ impl Parameter<'_> {
         }
         if let Some(limit) = self.limit {
             limit.check(column, value).map_err(&in_row)?;
+        }
+
+        if self.is_binary
+            && let Some(cell) = columns::binary_cell(value, column.kind())
+        {
+            return Ok(cell);
         }
 
         let in_utc = self
