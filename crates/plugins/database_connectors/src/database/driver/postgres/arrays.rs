@@ -83,6 +83,7 @@ fn binary<'a>(id: u32, cells: impl ExactSizeIterator<Item = &'a Cell>) -> Option
             (INT8, Cell::Integer(value)) | (TIME, Cell::Time(value)) => put(&value.to_be_bytes())?,
             (FLOAT8, Cell::Float(value)) => put(&value.to_be_bytes())?,
             (TEXT | VARCHAR | BPCHAR | JSON, Cell::Text(text)) => put(text.as_utf8())?,
+            (UUID, Cell::Text(text)) => put(&uuid_bytes(text.as_utf8())?)?,
             (BYTEA, Cell::Bytes(bytes)) => put(bytes)?,
             // The least and the greatest numbers are infinities, which go as text.
             (DATE, Cell::Date(days)) if *days != i32::MAX => {
@@ -103,6 +104,24 @@ fn binary<'a>(id: u32, cells: impl ExactSizeIterator<Item = &'a Cell>) -> Option
         }
     }
     Some(out)
+}
+
+/// Reads the standard form of a UUID. Any other text is left to the server.
+fn uuid_bytes(text: &[u8]) -> Option<[u8; 16]> {
+    const LENGTH: usize = 36;
+    if text.len() != LENGTH {
+        return None;
+    }
+
+    let mut number = 0_u128;
+    for (position, &byte) in text.iter().enumerate() {
+        match (position, byte) {
+            (8 | 13 | 18 | 23, b'-') => {}
+            (8 | 13 | 18 | 23, _) => return None,
+            _ => number = (number << 4) | u128::from(char::from(byte).to_digit(16)?),
+        }
+    }
+    Some(number.to_be_bytes())
 }
 
 fn text<'a>(cells: impl Iterator<Item = &'a Cell>) -> Vec<u8> {
@@ -131,4 +150,24 @@ fn text<'a>(cells: impl Iterator<Item = &'a Cell>) -> Vec<u8> {
 
     out.push(b'}');
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_standard_uuid_has_a_binary_form() {
+        let number = 0xa0ee_bc99_9c0b_4ef8_bb6d_6bb9_bd38_0a11_u128;
+        for (written, expected) in [
+            ("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", Some(number)),
+            ("A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11", Some(number)),
+            ("a0eebc999c0b4ef8bb6d6bb9bd380a11", None),
+            ("a0eebc9909c0b04ef80bb6d06bb9bd380a11", None),
+            ("g0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", None),
+        ] {
+            let found = uuid_bytes(written.as_bytes()).map(u128::from_be_bytes);
+            assert_eq!(found, expected, "{written}");
+        }
+    }
 }
