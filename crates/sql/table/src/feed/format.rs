@@ -7,6 +7,7 @@ use base::hex::to_hex;
 use bytes::{Buf, BufMut, Bytes};
 use client::consumer::ConsumedRecord;
 use sql_values::{Type, Value, Zone, decode_row};
+use std::borrow::Cow;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// A longer key of a view is replaced by its hash, because targets limit the length of keys.
@@ -108,11 +109,12 @@ impl RowFormat {
 
     /// Reads each text as the present type of its column, which casts those of earlier versions.
     fn table_values(&self, codec: &RowCodec, record: &RowRecord) -> Result<Vec<Value>> {
-        let mut texts = codec.texts(record)?;
+        let mut texts = codec.borrowed_texts(record)?;
         texts.resize(self.visible_columns().count(), None);
 
         // A row can have 1.50 where its deletion has 1.5, so both get the values of the key.
         for (position, text) in self.key().into_iter().zip(codec.key_texts(&record.key)?) {
+            let text = text.map(Cow::Owned);
             match texts.get_mut(position) {
                 Some(cell) => *cell = text,
                 None => texts.push(text),
@@ -121,10 +123,8 @@ impl RowFormat {
 
         let kinds = codec.kinds().take(self.visible_columns().count());
         let cells = texts.into_iter().zip(kinds.chain([Type::Text]));
-        let read = |(text, kind): (Option<String>, Type)| {
-            text.map_or(Value::Null, |it| value_of_text(it, kind))
-        };
-        Ok(cells.map(read).collect())
+        let values = cells.map(|(text, kind)| text.map_or(Value::Null, |it| read_text(it, kind)));
+        Ok(values.collect())
     }
 
     fn visible_columns(&self) -> impl Iterator<Item = &TableColumn> {
@@ -146,12 +146,16 @@ impl RowFormat {
 /// Reads PostgreSQL's text of a value for a sink. It stays text if SQL cannot read it, or if no
 /// target has another form for its type.
 pub fn value_of_text(text: String, kind: Type) -> Value {
+    read_text(Cow::Owned(text), kind)
+}
+
+fn read_text(text: Cow<'_, str>, kind: Type) -> Value {
     let is_taken_as_text =
         kind.is_string() || matches!(kind, Type::Json | Type::Jsonb | Type::Uuid | Type::Interval);
     if is_taken_as_text {
-        return text.into();
+        return Value::Text(text.into());
     }
-    Value::parse(&text, kind, &Zone::utc()).unwrap_or_else(|_| text.into())
+    Value::parse(&text, kind, &Zone::utc()).unwrap_or_else(|_| Value::Text(text.into()))
 }
 
 fn view_values(entry: &Entry<'_>, layout: u64) -> Result<Vec<Value>, Loss> {

@@ -23,6 +23,15 @@ pub enum Cell<'a> {
 impl RowCodec {
     /// Returns the text of each column in a record's row. A deletion has no columns.
     pub fn texts(&self, record: &RowRecord) -> Result<Vec<Option<String>>> {
+        let texts = self.borrowed_texts(record)?.into_iter();
+        Ok(texts.map(|text| text.map(Cow::into_owned)).collect())
+    }
+
+    /// Does the same, but copies only the texts that have escapes.
+    pub(crate) fn borrowed_texts<'a>(
+        &'a self,
+        record: &'a RowRecord,
+    ) -> Result<Vec<Option<Cow<'a, str>>>> {
         let Some(value) = &record.value else {
             return Ok(Vec::new());
         };
@@ -35,7 +44,8 @@ impl RowCodec {
                 Some(Member { name, .. }) => text_of(members.get(name, position)?)?,
                 None => self.versions.current().columns[position]
                     .missing_value
-                    .clone(),
+                    .as_deref()
+                    .map(Cow::Borrowed),
             });
         }
         Ok(texts)
@@ -44,10 +54,11 @@ impl RowCodec {
     /// Returns the text of each column in a key, or that of the row's number.
     pub fn key_texts(&self, key: &[u8]) -> Result<Vec<Option<String>>> {
         let members = Members::read(key)?;
-        self.key_names
-            .iter()
-            .map(|name| text_of(members.get(name, 0)?))
-            .collect()
+        let mut texts = Vec::with_capacity(self.key_names.len());
+        for name in &self.key_names {
+            texts.push(text_of(members.get(name, 0)?)?.map(Cow::into_owned));
+        }
+        Ok(texts)
     }
 
     /// Returns the JSON of a row. `earlier` has the values of its unchanged cells.
@@ -144,14 +155,16 @@ fn write_text(text: Option<&str>, kind: Type, json: &mut Vec<u8>) {
     json.extend_from_slice(bare.as_bytes());
 }
 
-fn text_of(cell: &RawValue) -> Result<Option<String>> {
+fn text_of(cell: &RawValue) -> Result<Option<Cow<'_, str>>> {
     Ok(Some(match cell.get() {
         "null" => return Ok(None),
-        "true" => "t".to_owned(),
-        "false" => "f".to_owned(),
-        quoted if quoted.starts_with('"') => {
-            serde_json::from_str(quoted).map_err(|_| Loss::Unreadable)?
+        "true" => Cow::Borrowed("t"),
+        "false" => Cow::Borrowed("f"),
+        number if !number.starts_with('"') => Cow::Borrowed(number),
+        quoted if !quoted.contains('\\') => Cow::Borrowed(&quoted[1..quoted.len() - 1]),
+        escaped => {
+            let text: String = serde_json::from_str(escaped).map_err(|_| Loss::Unreadable)?;
+            Cow::Owned(text)
         }
-        number => number.to_owned(),
     }))
 }
