@@ -13,7 +13,7 @@ use connect_api::table_sink::{
     APPENDS, ColumnType, DOCUMENT, DecimalSupport, EVENT_TARGET, KEY_FIELD, RECORDS, TableLayout,
     TargetColumn,
 };
-use schema::data::{Data, Schema, Value};
+use schema::data::{Data, Kind, Schema, Value};
 use sql_values::Type;
 use std::{
     sync::{Arc, Mutex, OnceLock, PoisonError},
@@ -204,14 +204,21 @@ impl Layout {
 
         let fields = self.schema.fields().into_iter().flatten();
         let mut values = Vec::with_capacity(row.len());
-        for ((value, column), field) in row.iter().zip(&self.table.columns).zip(fields) {
-            if types.cuts(value) {
+        for ((value, column), field) in row.into_iter().zip(&self.table.columns).zip(fields) {
+            if types.cuts(&value) {
                 cut_column.get_or_init(|| column.name.clone());
             }
-            values.push(match self.codec.shape(values.len()) {
-                Some(shape) => types.shaped_value(&column.name, value, shape, &field.schema)?,
-                None => types.field_value(&column.name, value, column.kind(), &field.schema)?,
-            });
+
+            let schema = &field.schema;
+            let converted = match (self.codec.shape(values.len()), value) {
+                (Some(shape), value) => types.shaped_value(&column.name, &value, shape, schema)?,
+                // Moving a text saves two atomic operations on its reference count.
+                (None, sql_values::Value::Text(text)) if matches!(schema.kind(), Kind::String) => {
+                    Value::String(text)
+                }
+                (None, value) => types.field_value(&column.name, &value, column.kind(), schema)?,
+            };
+            values.push(converted);
         }
         Ok(Data::new(
             Arc::clone(&self.schema),
