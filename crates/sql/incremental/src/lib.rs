@@ -11,6 +11,7 @@
 //! Invariants: no writer retracts a row before it has inserted it. All state is in a [`State`]
 //! whenever [`Subtask::save`] returns. Memory does not grow with the inputs, except that one window
 //! partition, or one group of an aggregate such as `string_agg`, must fit into the subtask's limit.
+//! Operators cache decoded entries within what [`Subtask::limit_caches`] allows.
 //!
 //! The plan of a sink ([`compile_sink`]) can end with `Emit` instead, which passes each row on once,
 //! with its origin. If such a plan stores nothing, a [`Pipeline`] runs it without epochs.
@@ -26,6 +27,7 @@
 //! Languages" (2023).
 #![warn(missing_docs)]
 
+mod cache;
 mod change;
 mod chunks;
 mod closed_windows;

@@ -29,6 +29,7 @@ pub(crate) use exchange::{FAILURES, split_address};
 
 use crate::{
     ViewPlan, Watermarks,
+    cache::CacheControl,
     change::{BUFFER_BYTES, Change, ENTRY_BYTES, Row},
     host::{Error, Progress, Result, Sink, State},
     plan::{GroupMatcher, StepKind},
@@ -94,6 +95,11 @@ pub(crate) trait Operator: Send {
     /// Writes what it has only in memory to the state.
     fn save(&mut self, _: &mut dyn State) -> Result<()> {
         Ok(())
+    }
+
+    /// Returns its cache, if it has one.
+    fn cache(&mut self) -> Option<&mut dyn CacheControl> {
+        None
     }
 
     /// Returns the time at which its output changes without any input.

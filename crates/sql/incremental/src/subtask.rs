@@ -29,6 +29,7 @@ pub use refill::KeptRows;
 
 use crate::{
     BranchColumns, GroupDeletion, MissingValue, Screen, ViewPlan, Watermarks,
+    cache::CacheControl,
     change::{BUFFER_BYTES, Change, consolidate, decode_row},
     closed_windows::ClosedWindows,
     host::{Error, Output, Progress, Result, Sink, State},
@@ -352,6 +353,36 @@ impl Subtask {
             node.operator.save(state)?;
         }
         self.worklist.save(state)
+    }
+
+    /// Whether any of its operators has a cache.
+    pub fn has_caches(&mut self) -> bool {
+        !self.caches().is_empty()
+    }
+
+    /// Estimates the memory of its caches.
+    pub fn cache_bytes(&mut self) -> usize {
+        self.caches().into_iter().map(|cache| cache.bytes()).sum()
+    }
+
+    /// Divides so much memory among its caches, which have none at first. They evict at once, except
+    /// for changed entries, which they write by the next save. No result depends on the limit.
+    pub fn limit_caches(&mut self, max_bytes: usize) {
+        let caches = self.caches();
+        let count = caches.len();
+        for cache in caches {
+            cache.set_limit(max_bytes / count);
+        }
+    }
+
+    fn caches(&mut self) -> Vec<&mut dyn CacheControl> {
+        let mut caches = Vec::new();
+        for node in &mut self.nodes {
+            if let Some(cache) = node.operator.cache() {
+                caches.push(cache);
+            }
+        }
+        caches
     }
 
     /// Returns the time, in microseconds, at which the result changes without any new input.

@@ -1,4 +1,5 @@
 mod batches;
+mod caches;
 mod clock;
 pub(crate) mod cluster;
 pub(crate) mod database;
@@ -20,7 +21,7 @@ use crate::{
     compile, decode_row, encode_key,
     plan::StepKind,
 };
-use cluster::Cluster;
+use cluster::{Cluster, LARGE_CACHE_BYTES};
 use database::{Database, Random, Update};
 use query::{
     Options, SqlState, Type, Value, Zone,
@@ -42,11 +43,12 @@ fn entry_count(cluster: &Cluster) -> usize {
 }
 
 /// Compares a view with its query after each of some epochs of random changes.
-fn check_view(sql: &str, partitions: u32) {
+fn check_view(sql: &str, partitions: u32, cache_bytes: usize) {
     const EPOCHS: usize = 16;
     let mut random = Random(sql.len() as u64 * u64::from(partitions));
     let mut database = Database::default();
     let mut cluster = Cluster::new(&plan(sql, partitions), Some(Random(random.0 + 1)));
+    cluster.limit_caches(cache_bytes);
     let mut empty_size = None;
 
     for epoch in 0..=EPOCHS {
@@ -87,9 +89,13 @@ fn check_view(sql: &str, partitions: u32) {
 
 /// Checks all queries, also after one has failed.
 fn check_views<'a>(queries: impl IntoIterator<Item = &'a str>) {
-    let fails = |sql: &&str| {
-        std::panic::catch_unwind(|| [1, 3].map(|partitions| check_view(sql, partitions))).is_err()
+    // The caches evict always, never, and after a few entries.
+    let check = |sql: &str| {
+        check_view(sql, 1, 0);
+        check_view(sql, 1, LARGE_CACHE_BYTES);
+        check_view(sql, 3, 5000);
     };
+    let fails = |sql: &&str| std::panic::catch_unwind(|| check(sql)).is_err();
     let failed: Vec<_> = queries.into_iter().filter(fails).collect();
     assert!(failed.is_empty(), "{failed:#?}");
 }

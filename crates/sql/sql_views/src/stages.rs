@@ -13,7 +13,10 @@ use super::{
     sink::{RowWriter, SinkJob, WriteError},
     store::{Context, host_error},
 };
-use host::random_seed;
+use host::{
+    memory::{CacheShare, Pool},
+    random_seed,
+};
 use incremental::{Job, KeptRows, Output, Progress, Refill, Sink, State, Subtask};
 use query::{SqlState, Value};
 use std::{
@@ -34,6 +37,8 @@ pub(crate) struct Stage {
     number: usize,
     /// It must run after each change, and before the step ends.
     pub subtask: Subtask,
+    /// Set if the subtask has caches.
+    cache_share: Option<CacheShare>,
     /// Whether it must run again before it takes more rows.
     pub is_paused: bool,
     /// Whether it has run since it was last saved.
@@ -57,10 +62,16 @@ impl Stage {
         let partition = context.task.number();
         let source = job.plan.stages()[number].source;
         let mut state = StageState::new(number, context);
+        let mut subtask = Subtask::open(&job.plan, number, partition, job.row_limits, &mut state)?;
+        let cache_share = subtask
+            .has_caches()
+            .then(|| CacheShare::new(Pool::process()));
+
         Ok(Self {
             job: Arc::clone(job),
             number,
-            subtask: Subtask::open(&job.plan, number, partition, job.row_limits, &mut state)?,
+            subtask,
+            cache_share,
             is_paused: true,
             has_run: false,
             is_repeatable: job.plan.is_repeatable(),
@@ -75,6 +86,7 @@ impl Stage {
         context: &mut Context<'_, '_>,
         exchange: &mut Exchange,
     ) -> Result<()> {
+        self.fit_caches();
         if !self.is_repeatable {
             self.subtask
                 .set_moment(context.task.wall_time() * 1000, random_seed());
@@ -88,6 +100,21 @@ impl Stage {
         self.is_paused = self.with_host(context, exchange, run)? == Progress::Paused;
         self.has_run = true;
         Ok(())
+    }
+
+    /// Tells the pool the size of its caches, and limits them to what the pool allows now.
+    pub(crate) fn fit_caches(&mut self) {
+        let Some(share) = &mut self.cache_share else {
+            return;
+        };
+
+        let bytes = self.subtask.cache_bytes();
+        self.subtask.limit_caches(share.report(bytes));
+
+        let remaining_bytes = self.subtask.cache_bytes();
+        if remaining_bytes < bytes {
+            share.report(remaining_bytes);
+        }
     }
 
     /// Sends the partial aggregates that it has kept.

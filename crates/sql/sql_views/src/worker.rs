@@ -218,6 +218,9 @@ impl Epochs {
             self.control.report.server = self.job.server;
         }
 
+        // The worker may sleep now, and a sleeping one must not hold more than the pool knows of.
+        self.stages.iter_mut().for_each(Stage::fit_caches);
+
         step.max_waiting_bytes = self.ticket.max_waiting_bytes();
 
         // A single worker gets through a backlog faster with fewer commits.

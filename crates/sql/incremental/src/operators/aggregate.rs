@@ -25,7 +25,8 @@ use super::{
     percentile::Ranks,
 };
 use crate::{
-    change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, Row, decode_row, multiply},
+    cache::{Cache, CacheControl},
+    change::{Change, ENTRY_BYTES, Row, decode_row, multiply},
     host::{Progress, Result, State},
     lower_bound::LowerBound,
     pending::Pending,
@@ -53,9 +54,8 @@ pub(super) struct AggregateOperator {
     sweep: Option<sweep::Sweep>,
     /// The groups that have changed in this epoch.
     changed: Pending,
-    /// Changed groups whose entries are not written yet.
-    cache: ByteMap<Group>,
-    cache_bytes: usize,
+    /// Each dirty group is in `changed` too.
+    cache: Cache<Group>,
     deletion: Option<deletion::Deletion>,
 }
 
@@ -79,36 +79,28 @@ impl AggregateOperator {
             values,
             sweep: sweep::Sweep::open(plan, number, state)?,
             changed: Pending::open(changed, state)?,
-            cache: ByteMap::default(),
-            cache_bytes: 0,
+            cache: Cache::new(),
             deletion: None,
         })
     }
 
-    /// Returns a group, and the memory that it takes in the cache.
-    fn load(&self, key: &[u8], state: &mut dyn State) -> Result<(Group, usize)> {
+    fn load(&self, key: &[u8], state: &mut dyn State) -> Result<Group> {
         let count = self.aggregates.len();
-        let overhead = 2 * key.len() + (1 + count) * ENTRY_BYTES;
-        Ok(match state.get(key)? {
-            Some(bytes) => (Group::decode(&bytes, count)?, overhead + bytes.len()),
-            None => (Group::new(count), overhead),
-        })
+        match state.get(key)? {
+            Some(bytes) => Group::decode(&bytes, count),
+            None => Ok(Group::new(count)),
+        }
     }
 
-    /// Takes a group out of the cache, or else notes its change for the end of the epoch.
-    fn take_cached(
-        &mut self,
-        key: &[u8],
-        change: &Change,
-        state: &mut dyn State,
-    ) -> Result<Option<Group>> {
-        let group = self.cache.remove(key);
-        if group.is_none() {
-            self.changed
-                .add(self.changed.table().adopt(key), 1, state)?;
-            self.cache_bytes += row_bytes(&change.row);
+    /// Takes a group out of the cache, and notes its change for the end of the epoch.
+    fn take_for_change(&mut self, key: &[u8], state: &mut dyn State) -> Result<Option<Group>> {
+        if let Some(group) = self.cache.take_dirty(key) {
+            return Ok(Some(group));
         }
-        Ok(group)
+
+        self.changed
+            .add(self.changed.table().adopt(key), 1, state)?;
+        Ok(self.cache.take(key))
     }
 
     fn add_change(
@@ -131,14 +123,15 @@ impl AggregateOperator {
     }
 
     fn write_cache(&mut self, state: &mut dyn State) -> Result<()> {
-        self.cache_bytes = 0;
+        self.cache
+            .write_dirty(|key, group| state.put(key, &group.encode()))
+    }
 
-        // The store is fastest in the order of its keys.
-        let mut groups = Vec::from_iter(std::mem::take(&mut self.cache));
-        groups.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        groups
-            .into_iter()
-            .try_for_each(|(key, group)| state.put(&key, &group.encode()))
+    /// Prepares a pass that changes the groups directly in the state.
+    fn empty_cache(&mut self, state: &mut dyn State) -> Result<()> {
+        self.write_cache(state)?;
+        self.cache.evict_all_clean();
+        Ok(())
     }
 
     /// Returns the prefix of the values of one aggregate in one group.
@@ -285,18 +278,14 @@ impl Operator for AggregateOperator {
 
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         let key = self.groups.group(&change.row, &self.key_columns);
-        let mut group = match self.take_cached(&key, change, context.state)? {
+        let mut group = match self.take_for_change(&key, context.state)? {
             Some(group) => group,
-            None => {
-                let (group, bytes) = self.load(&key, context.state)?;
-                self.cache_bytes += bytes;
-                group
-            }
+            None => self.load(&key, context.state)?,
         };
         self.add_change(&key, &mut group, change, context.state)?;
 
-        self.cache.insert(key, group);
-        if self.cache_bytes > BUFFER_BYTES {
+        self.cache.insert_dirty(key, group);
+        if self.cache.dirty_room() == 0 {
             self.write_cache(context.state)?;
         }
         Ok(Progress::Done)
@@ -318,23 +307,22 @@ impl Operator for AggregateOperator {
 
         while let Some((key, _)) = self.changed.pop(context.state)? {
             let key = self.groups.adopt(&key);
-            let mut group = match self.cache.remove(&key) {
+            let mut group = match self.cache.take(&key) {
                 Some(group) => group,
-                None => self.load(&key, context.state)?.0,
+                None => self.load(&key, context.state)?,
             };
 
             let outcome = self.outcome(&key, &mut group, context)?;
             if !outcome.is_identical(&group.outcome) {
-                emit(
-                    std::mem::replace(&mut group.outcome, outcome.clone()),
-                    -1,
-                    context,
-                );
+                emit(group.replace_outcome(outcome.clone()), -1, context);
                 emit(outcome, 1, context);
             }
-            match group.outcome {
-                Outcome::Nothing => context.state.delete(&key)?,
-                _ => context.state.put(&key, &group.encode())?,
+
+            if matches!(group.outcome, Outcome::Nothing) {
+                context.state.delete(&key)?;
+            } else {
+                context.state.put(&key, &group.encode())?;
+                self.cache.insert_clean(key, group);
             }
 
             if context.is_full() {
@@ -343,8 +331,8 @@ impl Operator for AggregateOperator {
         }
 
         debug_assert!(
-            self.cache.is_empty(),
-            "each cached group is noted as changed"
+            !self.cache.has_dirty(),
+            "each dirty group is noted as changed"
         );
         Ok(Progress::Done)
     }
@@ -352,6 +340,10 @@ impl Operator for AggregateOperator {
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
         self.write_cache(state)?;
         self.changed.save(state)
+    }
+
+    fn cache(&mut self) -> Option<&mut dyn CacheControl> {
+        Some(&mut self.cache)
     }
 }
 

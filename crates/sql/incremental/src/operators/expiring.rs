@@ -5,6 +5,7 @@
 use super::{Context, Operator};
 use crate::{
     Watermarks,
+    cache::CacheControl,
     change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES},
     host::{Error, Progress, Result, State},
     plan::GroupMatcher,
@@ -138,7 +139,13 @@ impl Expiring {
             } else if matches!(expiry.scope, ExpiryScope::Row(_)) {
                 self.operator.release(&subject, context)?;
                 self.operator.forget(&subject, context.state)?;
-            } else if delete_group(&self.group_tables, &subject, context)? == Progress::Paused {
+            } else if delete_group(
+                &self.group_tables,
+                &subject,
+                self.operator.as_mut(),
+                context,
+            )? == Progress::Paused
+            {
                 timers[deadline].add(frontier - 1, &subject, 1, context.state)?;
             }
 
@@ -150,11 +157,20 @@ impl Expiring {
     }
 }
 
-fn delete_group(tables: &[Table], group: &[u8], context: &mut Context<'_>) -> Result<Progress> {
+fn delete_group(
+    tables: &[Table],
+    group: &[u8],
+    operator: &mut dyn Operator,
+    context: &mut Context<'_>,
+) -> Result<Progress> {
     for table in tables {
         let mut entries = Scan::prefix(&table.adopt(group));
         while let Some((key, _)) = entries.next(context.state)? {
             context.state.delete(&key)?;
+            if let Some(cache) = operator.cache() {
+                cache.evict(&key);
+            }
+
             if context.is_full() {
                 return Ok(Progress::Paused);
             }
@@ -211,5 +227,9 @@ impl Operator for Expiring {
 
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
         self.operator.save(state)
+    }
+
+    fn cache(&mut self) -> Option<&mut dyn CacheControl> {
+        self.operator.cache()
     }
 }

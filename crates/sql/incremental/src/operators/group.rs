@@ -1,17 +1,23 @@
 //! The entry that an aggregation stores for each group.
 use super::percentile::Ranks;
 use crate::{
+    cache::HeapSize,
     change::{Row, bytes_of, decode_fields, encoded, multiply},
     host::{Error, Result},
     lower_bound::LowerBound,
 };
 use query::{
     Value,
-    algebra::{Aggregate, Method, Totals},
+    algebra::{Aggregate, Method, Totals, row_bytes},
 };
 use std::{borrow::Cow, collections::BTreeMap};
 
 const DAMAGED: Error = Error::Corrupt("a group cannot be read");
+
+/// The estimated memory of a group's lists, and of each aggregate in them. A list that has grown has
+/// room for at least four items.
+const GROUP_BYTES: usize = 192;
+const AGGREGATE_BYTES: usize = 320;
 
 pub(super) struct Group {
     /// The number of rows for each form of the key, such as 1.0 and 1.00, in the order of their
@@ -25,6 +31,8 @@ pub(super) struct Group {
     pub ranks: BTreeMap<usize, Ranks>,
     /// What was last emitted for the group.
     pub outcome: Outcome,
+    /// The memory of that. It can have a long array, which is not measured again for each change.
+    outcome_bytes: usize,
 }
 
 /// What a group contributes to the output.
@@ -48,6 +56,13 @@ impl Outcome {
         }
     }
 
+    fn heap_bytes(&self) -> usize {
+        match self {
+            Self::Nothing => 0,
+            Self::Row(row) | Self::Failure(row) => row_bytes(row),
+        }
+    }
+
     fn to_fields(&self) -> [Value; 2] {
         match self {
             Self::Nothing => [Value::Null, Value::Null],
@@ -65,7 +80,14 @@ impl Group {
             lower_bounds: vec![LowerBound::default(); aggregate_count],
             ranks: BTreeMap::new(),
             outcome: Outcome::Nothing,
+            outcome_bytes: 0,
         }
+    }
+
+    /// Sets what was last emitted, and returns what that was before.
+    pub(super) fn replace_outcome(&mut self, outcome: Outcome) -> Outcome {
+        self.outcome_bytes = outcome.heap_bytes();
+        std::mem::replace(&mut self.outcome, outcome)
     }
 
     /// Returns the encoded values of its key, unless it has no rows.
@@ -145,7 +167,23 @@ impl Group {
             (_, Value::Array(failure)) => Outcome::Failure(failure.to_vec()),
             _ => Outcome::Nothing,
         };
+        group.outcome_bytes = group.outcome.heap_bytes();
         Ok(group)
+    }
+}
+
+impl HeapSize for Group {
+    fn heap_bytes(&self) -> usize {
+        let forms = self.forms.iter().map(|(form, _)| form.capacity());
+        let lower_bounds = self.lower_bounds.iter().filter_map(|it| it.0.as_ref());
+        let ranks = self.ranks.values().map(Ranks::heap_bytes);
+
+        GROUP_BYTES
+            + self.totals.len() * AGGREGATE_BYTES
+            + self.outcome_bytes
+            + forms.sum::<usize>()
+            + lower_bounds.map(Vec::capacity).sum::<usize>()
+            + ranks.sum::<usize>()
     }
 }
 

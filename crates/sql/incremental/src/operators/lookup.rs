@@ -5,10 +5,8 @@
 use super::{Context, Operator};
 use crate::{
     ViewPlan, Watermarks,
-    change::{
-        BUFFER_BYTES, ByteMap, Change, Cursor, ENTRY_BYTES, Row, bytes_of, decode_fields, encoded,
-        multiply,
-    },
+    cache::{Cache, CacheControl, HeapSize},
+    change::{Change, Cursor, Row, bytes_of, decode_fields, encoded, multiply},
     closed_windows::ClosedWindows,
     host::{Progress, Result, State},
     ordered_rows::OrderedRows,
@@ -21,8 +19,6 @@ use query::{
 };
 
 const LEFT: usize = 0;
-
-const MAX_CACHE_BYTES: usize = 4 * BUFFER_BYTES;
 
 pub(super) struct Lookup {
     join: Join,
@@ -55,15 +51,26 @@ impl WaitingRows {
 }
 
 /// What events have lately found in a table that has at most one row for each key.
-#[derive(Default)]
 struct PartnerCache {
-    partners: ByteMap<Option<Row>>,
-    bytes: usize,
+    partners: Cache<Option<Row>>,
     /// A buffer for the key that is looked up.
     key: Vec<u8>,
 }
 
+impl HeapSize for Option<Row> {
+    fn heap_bytes(&self) -> usize {
+        self.as_deref().map_or(0, row_bytes)
+    }
+}
+
 impl PartnerCache {
+    fn new() -> Self {
+        Self {
+            partners: Cache::new(),
+            key: Vec::new(),
+        }
+    }
+
     fn set_key(&mut self, table: Table, row: &[Value], columns: &[usize]) {
         self.key.clear();
         self.key.extend_from_slice(table.prefix());
@@ -77,15 +84,13 @@ impl PartnerCache {
             return Ok(partner.is_some());
         }
 
-        if self.bytes > MAX_CACHE_BYTES {
-            self.partners.clear();
-            self.bytes = 0;
-        }
         let entry = state.scan(&self.key, &after_prefix(&self.key), 1)?.pop();
         let partner = entry.map(|(key, _)| row_of(&key)).transpose()?;
-        self.bytes += ENTRY_BYTES + self.key.len() + partner.as_deref().map_or(0, row_bytes);
-        self.partners.insert(self.key.clone(), partner);
-        self.append_partner(row, state)
+        row.extend_from_slice(partner.as_deref().unwrap_or_default());
+
+        let has_partner = partner.is_some();
+        self.partners.insert_clean(self.key.clone(), partner);
+        Ok(has_partner)
     }
 }
 
@@ -106,10 +111,14 @@ impl Lookup {
             } else {
                 WaitingRows::ByKey(Pending::open(waiting, state)?)
             },
-            cache: PartnerCache::default(),
+            cache: PartnerCache::new(),
             paused,
             is_held: false,
         })
+    }
+
+    fn uses_cache(&self) -> bool {
+        matches!(self.waiting, WaitingRows::ByOrigin(_)) && self.join.is_unique[1]
     }
 
     fn pair(&self, mut left: Change, context: &mut Context<'_>) -> Result<()> {
@@ -225,7 +234,7 @@ impl Operator for Lookup {
             context.state.add(&key_in(self.partners), *weight)?;
             self.cache
                 .set_key(self.partners, row, &self.key_columns[*port]);
-            self.cache.partners.remove(&self.cache.key);
+            self.cache.partners.evict(&self.cache.key);
         }
         Ok(Progress::Done)
     }
@@ -246,11 +255,10 @@ impl Operator for Lookup {
             let Some((row, copies)) = self.waiting.pop(context.state)? else {
                 return Ok(Progress::Done);
             };
-            match self.waiting {
-                WaitingRows::ByOrigin(_) if self.join.is_unique[1] => {
-                    self.pair_with_cache(row, copies, context)?;
-                }
-                _ => self.pair(Change::new(row, copies), context)?,
+            if self.uses_cache() {
+                self.pair_with_cache(row, copies, context)?;
+            } else {
+                self.pair(Change::new(row, copies), context)?;
             }
         }
         Ok(Progress::Paused)
@@ -261,5 +269,12 @@ impl Operator for Lookup {
             WaitingRows::ByKey(rows) => rows.save(state),
             WaitingRows::ByOrigin(events) => events.save(state),
         }
+    }
+
+    fn cache(&mut self) -> Option<&mut dyn CacheControl> {
+        if !self.uses_cache() {
+            return None;
+        }
+        Some(&mut self.cache.partners)
     }
 }

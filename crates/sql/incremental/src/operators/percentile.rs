@@ -5,7 +5,8 @@
 //! percentile by at most one row, so the next result lies near a cursor.
 use super::Context;
 use crate::{
-    change::{Row, bytes_of},
+    cache::HeapSize,
+    change::{ENTRY_BYTES, Row, bytes_of},
     host::{Entry, Error, Result, State},
     table::{Scan, after_prefix, count_of, row_of},
 };
@@ -113,6 +114,13 @@ impl Ranks {
                 .map(cursor)
                 .collect::<Option<_>>()?,
         })
+    }
+}
+
+impl HeapSize for Ranks {
+    fn heap_bytes(&self) -> usize {
+        let cursors = self.cursors.iter();
+        cursors.map(|it| ENTRY_BYTES + it.key.capacity()).sum()
     }
 }
 

@@ -32,6 +32,9 @@ impl Subtask {
             "a subtask withdraws rows only when it has no other work"
         );
 
+        // What follows changes the state without its operators, so their caches must be emptied.
+        self.limit_caches(0);
+
         if successor.refill().is_some() {
             return forget_published_rows(plan, cursor, state);
         }

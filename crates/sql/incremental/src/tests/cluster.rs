@@ -10,18 +10,24 @@ use query::Value;
 use query::algebra::RowLimits;
 use std::collections::{BTreeMap, VecDeque};
 
+/// With this limit, no cache of a test is ever full.
+pub(super) const LARGE_CACHE_BYTES: usize = 1 << 30;
+
 #[derive(Default)]
 pub(crate) struct Store {
     pub entries: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The number of entries that were read or written.
     pub accesses: usize,
     pub scans: usize,
+    /// The reads of single keys in the first tables of operators, which have their groups.
+    pub group_reads: usize,
     pub spare_threads: usize,
 }
 
 impl State for Store {
     fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>> {
         self.accesses += 1;
+        self.group_reads += usize::from(key.get(2) == Some(&0));
         Ok(self.entries.get(key).cloned())
     }
 
@@ -97,6 +103,7 @@ pub(super) struct Host {
     random: Option<Random>,
     pub outputs: Vec<Output>,
     watermarks: Watermarks,
+    cache_bytes: usize,
 }
 
 impl Host {
@@ -136,6 +143,7 @@ impl Worker {
     ) -> Result<()> {
         loop {
             self.subtask.set_watermarks(&host.watermarks);
+            self.subtask.limit_caches(host.cache_bytes);
             self.store.spare_threads = host.below(3);
             let progress = match plan.stages()[stage].source {
                 Some(source) if plan.sources()[source].is_append_only => {
@@ -183,7 +191,9 @@ impl Cluster {
         for stage in 0..plan.stages().len() {
             for partition in 0..plan.partitions() {
                 let mut store = Store::default();
-                let subtask = Subtask::open(&plan, stage, partition, limits, &mut store).unwrap();
+                let mut subtask =
+                    Subtask::open(&plan, stage, partition, limits, &mut store).unwrap();
+                subtask.limit_caches(LARGE_CACHE_BYTES);
                 workers.insert(
                     (stage, partition),
                     Worker {
@@ -198,6 +208,7 @@ impl Cluster {
 
         let host = Host {
             random,
+            cache_bytes: LARGE_CACHE_BYTES,
             ..Host::default()
         };
         Self {
@@ -261,6 +272,11 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// Sets the memory for the caches of each subtask.
+    pub(super) fn limit_caches(&mut self, max_bytes: usize) {
+        self.host.cache_bytes = max_bytes;
     }
 
     /// Sets the watermark of all sources for the end of the next epoch.

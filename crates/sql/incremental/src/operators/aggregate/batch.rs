@@ -1,7 +1,8 @@
 //! Applies a batch of changes group by group. Groups share no entries, so threads can divide them.
 use super::AggregateOperator;
 use crate::{
-    change::{BUFFER_BYTES, ByteMap, Change},
+    cache::HeapSize,
+    change::{ByteMap, Change},
     host::{Result, State},
     operators::group::Group,
     shares,
@@ -15,8 +16,6 @@ struct GroupWork<'a> {
     changes: Vec<&'a Change>,
     /// Set while the group is in memory.
     group: Option<Group>,
-    /// What it adds to the cache.
-    bytes: usize,
 }
 
 impl AggregateOperator {
@@ -27,25 +26,31 @@ impl AggregateOperator {
     ) -> Result<()> {
         let mut all = self.divide(batch);
         for work in &mut all {
-            work.group = self.take_cached(&work.key, work.changes[0], state)?;
+            work.group = self.take_for_change(&work.key, state)?;
         }
 
         // Only the accesses to the state are worth a thread, and a sum needs none for each row.
         let accesses = if self.aggregates.iter().all(Aggregate::needs_only_totals) {
-            all.len()
+            all.iter().filter(|work| work.group.is_none()).count()
         } else {
             batch.len()
         };
-        let size = all.len().div_ceil(shares::count(accesses, state)).max(1);
+        let share_count = shares::count(accesses, state);
+        let size = all.len().div_ceil(share_count).max(1);
+        let room = self.cache.dirty_room() / share_count;
         shares::for_each(all.chunks_mut(size), state, &|share, state| {
-            self.apply_share(share, state)
+            self.apply_share(share, room, state)
         })?;
 
+        // If a group has found no room, the next batch would find none either.
+        let mut is_full = false;
         for work in all {
-            self.cache_bytes += work.bytes;
-            self.cache.extend(work.group.map(|group| (work.key, group)));
+            match work.group {
+                Some(group) => self.cache.insert_dirty(work.key, group),
+                None => is_full = true,
+            }
         }
-        if self.cache_bytes > BUFFER_BYTES {
+        if is_full || self.cache.dirty_room() == 0 {
             self.write_cache(state)?;
         }
         Ok(())
@@ -70,29 +75,35 @@ impl AggregateOperator {
             key,
             changes,
             group: None,
-            bytes: 0,
         };
         all.into_iter().map(work).collect()
     }
 
-    /// Keeps as many groups in memory as the cache could take, and writes the others.
-    fn apply_share(&self, share: &mut [GroupWork<'_>], state: &mut dyn State) -> Result<()> {
-        let mut loaded_bytes = self.cache_bytes;
+    /// Keeps the groups that it loads in memory while they fit into `room`, and writes the others.
+    fn apply_share(
+        &self,
+        share: &mut [GroupWork<'_>],
+        room: usize,
+        state: &mut dyn State,
+    ) -> Result<()> {
+        let mut loaded_bytes = 0;
         for work in share {
-            let (mut group, bytes) = match work.group.take() {
-                Some(group) => (group, 0),
+            let was_cached = work.group.is_some();
+            let mut group = match work.group.take() {
+                Some(group) => group,
                 None => self.load(&work.key, state)?,
             };
             for change in &work.changes {
                 self.add_change(&work.key, &mut group, change, state)?;
             }
 
-            loaded_bytes += bytes;
-            if loaded_bytes > BUFFER_BYTES {
-                state.put(&work.key, &group.encode())?;
-            } else {
+            if !was_cached {
+                loaded_bytes += group.heap_bytes();
+            }
+            if was_cached || loaded_bytes <= room {
                 work.group = Some(group);
-                work.bytes = bytes;
+            } else {
+                state.put(&work.key, &group.encode())?;
             }
         }
         Ok(())

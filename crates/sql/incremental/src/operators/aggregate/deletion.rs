@@ -19,7 +19,7 @@ impl AggregateOperator {
         let Some(mut deletion) = self.deletion.take() else {
             return Ok(Progress::Done);
         };
-        self.write_cache(context.state)?;
+        self.empty_cache(context.state)?;
 
         let end = after_prefix(self.groups.prefix());
         let mut groups = Scan::range(deletion.next_key.clone(), end);

@@ -77,7 +77,7 @@ impl AggregateOperator {
         let Some(mut sweep) = self.sweep.take() else {
             return Ok(Progress::Done);
         };
-        self.write_cache(context.state)?;
+        self.empty_cache(context.state)?;
 
         let mut groups = Scan::range(sweep.next_key.clone(), after_prefix(self.groups.prefix()));
         while let Some((key, stored)) = groups.next(context.state)? {

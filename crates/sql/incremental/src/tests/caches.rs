@@ -1,0 +1,103 @@
+//! Caches spare reads, and change nothing that is stored.
+use super::{Cluster, Database, LARGE_CACHE_BYTES, Random, event_time::SECOND, plan, update};
+use query::Value;
+
+const GROUPS: i64 = 200;
+
+fn cluster_with_cache(sql: &str, cache_bytes: usize) -> Cluster {
+    let mut cluster = Cluster::new(&plan(sql, 1), None);
+    cluster.limit_caches(cache_bytes);
+    cluster
+}
+
+/// Changes each group once in each of some epochs, and returns how often the last has read a group.
+fn reads_of_known_groups(sql: &str, cache_bytes: usize) -> usize {
+    let mut cluster = cluster_with_cache(sql, cache_bytes);
+    for epoch in 0..3 {
+        for worker in cluster.workers.values_mut() {
+            worker.store.group_reads = 0;
+        }
+
+        let events = (0..GROUPS).map(|n| update("events", [epoch * GROUPS + n, n], 0.0, 1));
+        cluster.run_epoch(&Vec::from_iter(events), 0).unwrap();
+    }
+
+    let workers = cluster.workers.values();
+    workers.map(|worker| worker.store.group_reads).sum()
+}
+
+#[track_caller]
+fn check_reads(sql: &str) {
+    assert_eq!(reads_of_known_groups(sql, LARGE_CACHE_BYTES), 0);
+    assert!(reads_of_known_groups(sql, 0) >= GROUPS as usize);
+}
+
+fn cache_bytes(cluster: &mut Cluster) -> usize {
+    let workers = cluster.workers.values_mut();
+    workers.map(|worker| worker.subtask.cache_bytes()).sum()
+}
+
+/// Returns the size of the caches after so many windows, of which only the last is open.
+fn bytes_after_windows(sql: &str, windows: i64) -> usize {
+    let mut cluster = cluster_with_cache(sql, LARGE_CACHE_BYTES);
+    for second in 0..windows {
+        let time = second * SECOND;
+        let row = vec![Value::Int(second), Value::Int(0), Value::Timestamp(time)];
+        cluster.set_watermark(time);
+        cluster.run_epoch(&[("asks", row, 1)], 0).unwrap();
+    }
+    cache_bytes(&mut cluster)
+}
+
+#[track_caller]
+fn check_expiry(sql: &str) {
+    assert!(bytes_after_windows(sql, 200) < 4 * bytes_after_windows(sql, 10));
+}
+
+#[test]
+fn a_cached_group_is_not_read_again() {
+    check_reads("SELECT n, count(*), sum(id), max(id) FROM events GROUP BY n");
+}
+
+#[test]
+fn a_group_that_expires_leaves_the_cache() {
+    check_expiry("SELECT window_end, sum(id) FROM TUMBLE(asks, t, '1 s') GROUP BY 1");
+}
+
+#[test]
+fn a_cache_shrinks_when_it_is_told_to() {
+    let sql = "SELECT n, count(*) FROM events GROUP BY n";
+    let mut cluster = cluster_with_cache(sql, LARGE_CACHE_BYTES);
+    let events = (0..GROUPS).map(|n| update("events", [n, n], 0.0, 1));
+    cluster.run_epoch(&Vec::from_iter(events), 0).unwrap();
+
+    let limit = cache_bytes(&mut cluster) / 2;
+    for worker in cluster.workers.values_mut() {
+        worker.subtask.limit_caches(limit);
+    }
+    assert!(limit > 0 && cache_bytes(&mut cluster) <= limit);
+}
+
+#[test]
+fn the_state_after_an_epoch_does_not_depend_on_the_cache() {
+    for sql in [
+        "SELECT n, sum(price), min(word), count(DISTINCT ratio) FROM users GROUP BY n",
+        "SELECT word, avg(ratio), max(id) FROM events GROUP BY word",
+    ] {
+        let mut random = Random(1);
+        let mut database = Database::default();
+        let mut without = cluster_with_cache(sql, 0);
+        let mut with = cluster_with_cache(sql, LARGE_CACHE_BYTES);
+
+        for _ in 0..20 {
+            let mut updates = Vec::new();
+            (0..10).for_each(|_| database.change(&mut random, &mut updates));
+            without.run_epoch(&updates, 0).unwrap();
+            with.run_epoch(&updates, 0).unwrap();
+
+            for (one, other) in without.workers.values().zip(with.workers.values()) {
+                assert_eq!(one.store.entries, other.store.entries, "{sql}");
+            }
+        }
+    }
+}
