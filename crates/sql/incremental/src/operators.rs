@@ -26,6 +26,7 @@ mod window;
 pub(crate) mod withdrawal;
 
 pub(crate) use exchange::{FAILURES, split_address};
+pub(crate) use top::has_best_rows;
 
 use crate::{
     ViewPlan, Watermarks,

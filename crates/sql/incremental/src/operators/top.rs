@@ -15,18 +15,26 @@
 //! ```
 //!
 //! With `OFFSET`, the output is the changes of the tail instead.
+mod best_rows;
+
+pub(crate) use best_rows::has_best_rows;
+
 use super::{Context, Operator};
 use crate::{
+    cache::CacheControl,
     change::{Change, decode_fields, encoded},
     host::{Error, Progress, Result, State},
     lower_bound::LowerBound,
     plan::GroupMatcher,
     table::{Scan, Table, after, after_prefix, count_of, row_of, with_order, with_row},
 };
+use best_rows::BestRows;
 use query::{
     Value,
     algebra::{Top, invert_key},
 };
+
+const RETRACTED_EVENT: Error = Error::Corrupt("a row of a stream is retracted");
 
 pub(super) struct TopOperator {
     top: Top,
@@ -36,6 +44,8 @@ pub(super) struct TopOperator {
     partitions: Table,
     head: Table,
     tail: Table,
+    /// Set if each partition keeps only one row. It then takes all insertions.
+    best_rows: Option<BestRows>,
     /// The partitions that this epoch removes, and the key from which it looks for their rows.
     deletion: Option<(GroupMatcher, Vec<u8>)>,
 }
@@ -58,12 +68,14 @@ struct Part {
 impl TopOperator {
     pub(super) fn new(number: usize, top: Top, is_append_only: bool) -> Self {
         let [partitions, head, tail] = Table::of(number);
+        let best_rows = has_best_rows(&top, is_append_only).then(|| BestRows::new(head));
         Self {
             top,
             is_append_only,
             partitions,
             head,
             tail,
+            best_rows,
             deletion: None,
         }
     }
@@ -126,14 +138,21 @@ impl Operator for TopOperator {
         let Change { row, weight, .. } = &*change;
         let rank = with_row(with_order(Vec::new(), &self.top.order, row), row);
         let key = self.partitions.group(row, &self.top.partition);
+        if let Some(best_rows) = &mut self.best_rows {
+            match *weight {
+                ..0 => return Err(RETRACTED_EVENT),
+                0 => {}
+                _ => best_rows.insert(key, rank, context)?,
+            }
+            return Ok(Progress::Done);
+        }
+
         let stored = context.state.get(&key)?;
         let mut partition = self.partition(&key, stored.as_deref())?;
 
         match *weight {
             copies @ 0.. => partition.insert(&rank, copies, self.top.count, context)?,
-            _ if self.is_append_only => {
-                return Err(Error::Corrupt("a row of a stream is retracted"));
-            }
+            _ if self.is_append_only => return Err(RETRACTED_EVENT),
             weight => partition.remove(&rank, -weight, context)?,
         }
 
@@ -150,9 +169,13 @@ impl Operator for TopOperator {
     }
 
     fn end_epoch(&mut self, _: i64, context: &mut Context<'_>) -> Result<Progress> {
+        self.save(context.state)?;
         let Some((mut matcher, from)) = self.deletion.take() else {
             return Ok(Progress::Done);
         };
+        if let Some(best_rows) = &mut self.best_rows {
+            best_rows.cache.evict_all_clean();
+        }
 
         let mut partitions = Scan::range(from, after_prefix(self.partitions.prefix()));
         while let Some((key, _)) = partitions.next(context.state)? {
@@ -170,16 +193,33 @@ impl Operator for TopOperator {
         }
         Ok(Progress::Done)
     }
+
+    fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        match &mut self.best_rows {
+            Some(best_rows) => best_rows.write(state),
+            None => Ok(()),
+        }
+    }
+
+    fn cache(&mut self) -> Option<&mut dyn CacheControl> {
+        let best_rows = self.best_rows.as_mut()?;
+        Some(&mut best_rows.cache)
+    }
+}
+
+fn encode_partition(head_size: i64, head: &LowerBound, tail: &LowerBound) -> Vec<u8> {
+    encoded(&[Value::Int(head_size), head.to_value(), tail.to_value()])
 }
 
 impl Partition {
     fn encode(&self) -> Option<Vec<u8>> {
-        let fields = [
-            Value::Int(self.head_size),
-            self.head.lower_bound.to_value(),
-            self.tail.lower_bound.to_value(),
-        ];
-        (self.head_size > 0).then(|| encoded(&fields))
+        (self.head_size > 0).then(|| {
+            encode_partition(
+                self.head_size,
+                &self.head.lower_bound,
+                &self.tail.lower_bound,
+            )
+        })
     }
 
     fn insert(

@@ -242,7 +242,11 @@ fn key_columns(step: &Step) -> Option<Vec<Vec<usize>>> {
         StepKind::Compute(Operation::Join(join)) if join.timing.is_regular() => {
             vec![join.key_columns(0), join.key_columns(1)]
         }
-        StepKind::Compute(Operation::Top(top)) => vec![top.partition.clone(); step.inputs.len()],
+        StepKind::Compute(Operation::Top(top))
+            if !operators::has_best_rows(top, step.is_append_only) =>
+        {
+            vec![top.partition.clone(); step.inputs.len()]
+        }
         _ => return None,
     };
     (step.expiries.is_empty() && !keys[0].is_empty()).then_some(keys)

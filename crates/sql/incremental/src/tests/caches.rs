@@ -1,5 +1,7 @@
 //! Caches spare reads, and change nothing that is stored.
-use super::{Cluster, Database, LARGE_CACHE_BYTES, Random, event_time::SECOND, plan, update};
+use super::{
+    Cluster, Database, LARGE_CACHE_BYTES, Random, check_views, event_time::SECOND, plan, update,
+};
 use query::Value;
 
 const GROUPS: i64 = 200;
@@ -100,4 +102,41 @@ fn the_state_after_an_epoch_does_not_depend_on_the_cache() {
             }
         }
     }
+}
+
+#[test]
+fn the_best_row_of_each_key_is_cached_until_it_expires() {
+    check_reads("SELECT DISTINCT ON (n) n, id FROM events ORDER BY n, id DESC");
+    check_expiry(
+        "SELECT DISTINCT ON (window_end) * FROM TUMBLE(asks, t, '1 s') ORDER BY window_end, n, id",
+    );
+}
+
+#[test]
+fn the_best_rows_of_a_stream_equal_their_queries() {
+    check_views([
+        "SELECT DISTINCT ON (n) n, id, word FROM events ORDER BY n, id DESC",
+        "SELECT DISTINCT ON (word) word, n FROM events ORDER BY word, n",
+        "SELECT id FROM events ORDER BY ratio DESC, id LIMIT 1",
+        "SELECT n, id FROM (SELECT n, id, row_number() OVER (PARTITION BY n ORDER BY word, id) r \
+         FROM events) e WHERE r = 1",
+    ]);
+}
+
+/// A table takes the general path. It gets only the rows that win, so that it has no tail either.
+#[test]
+fn the_best_rows_of_a_stream_are_stored_as_any_ranking() {
+    let entries = |table: &'static str, ids: std::ops::Range<i64>| {
+        let sql = format!("SELECT DISTINCT ON (n) n, id FROM {table} ORDER BY n, id DESC");
+        let mut cluster = cluster_with_cache(&sql, LARGE_CACHE_BYTES);
+        let rows = Vec::from_iter(ids.map(|id| update(table, [id, id % 3], 0.0, 1)));
+        for epoch in rows.chunks(7) {
+            cluster.run_epoch(epoch, 0).unwrap();
+        }
+
+        // The first two bytes of a key are the number of its operator.
+        let stored = cluster.workers.values().flat_map(|it| &it.store.entries);
+        Vec::from_iter(stored.map(|(key, value)| (key[2..].to_vec(), value.clone())))
+    };
+    assert_eq!(entries("events", 0..30), entries("users", 27..30));
 }
