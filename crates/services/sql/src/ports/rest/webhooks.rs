@@ -12,12 +12,12 @@ use postgres_wire::PUBLIC;
 use serde_json::json;
 use sql_catalog::catalog::{
     relation::Relation,
-    source::{Proof, TopicSource, Webhook},
+    source::{Proof, ProofMethod, TopicSource, Webhook},
 };
 use sql_relations::relations::sources::{
     secrets,
     webhook::{
-        body::{GzipError, decompressed, form_as_json, is_form, max_content_length},
+        body::{GzipError, decompressed, form_as_json, is_form, is_gzip, max_content_length},
         headers::{checkable, harmless},
         proof::SignedRequest,
         records_of,
@@ -142,11 +142,19 @@ pub(super) async fn receive(
         content: OnceLock::new(),
     };
     let delivered = async {
+        // A stranger gets no memory, unless it takes memory to tell who is one.
+        let proof_needs_memory = delivery.proof_needs_memory();
+        if !proof_needs_memory {
+            delivery.authorize(view).await?;
+        }
+
         let max_length = max_content_length(&delivery.body, webhook.max_body_bytes);
         let reserved = super::memory::reserve(max_length * MEMORY_PER_BYTE).await;
         let mut lease = reserved.map_err(Error::Request)?;
 
-        delivery.authorize(view).await?;
+        if proof_needs_memory {
+            delivery.authorize(view).await?;
+        }
         if let Some(lease) = &mut lease {
             lease.shrink_to(blocking(|| delivery.content())?.len() * MEMORY_PER_BYTE);
         }
@@ -182,6 +190,13 @@ struct Delivery<'a> {
 }
 
 impl Delivery<'_> {
+    /// Whether checking the proof may decompress the body, or compute with it.
+    fn proof_needs_memory(&self) -> bool {
+        self.webhook.proof.as_ref().is_some_and(|proof| {
+            proof.check.is_some() || (proof.method == ProofMethod::Hmac && is_gzip(&self.body))
+        })
+    }
+
     async fn authorize(&self, relation: &Relation) -> Result<(), Error> {
         let rights = vec![Operation::Write.on_topic(&self.source.topic)];
         if let Some(proof) = &self.webhook.proof {

@@ -23,21 +23,22 @@ pub enum GzipError {
     TooLarge(usize),
 }
 
+/// Whether a body is compressed.
+pub fn is_gzip(body: &[u8]) -> bool {
+    body.starts_with(&GZIP_MAGIC)
+}
+
 /// Returns the most bytes that [`decompressed`] can return, without doing its work.
 pub fn max_content_length(body: &[u8], limit: usize) -> usize {
     const MAX_GZIP_RATIO: usize = 1032;
 
-    let ratio = if body.starts_with(&GZIP_MAGIC) {
-        MAX_GZIP_RATIO
-    } else {
-        1
-    };
+    let ratio = if is_gzip(body) { MAX_GZIP_RATIO } else { 1 };
     body.len().saturating_mul(ratio).min(limit)
 }
 
 /// Returns a body without its compression. It stops at the limit, however much would follow.
 pub fn decompressed(body: &Bytes, limit: usize) -> Result<Bytes, GzipError> {
-    if !body.starts_with(&GZIP_MAGIC) {
+    if !is_gzip(body) {
         return Ok(body.clone());
     }
 
