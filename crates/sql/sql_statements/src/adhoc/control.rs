@@ -338,7 +338,7 @@ impl Control {
         demand: Demand,
         check: &dyn Fn() -> Result<Duration>,
     ) -> Result<()> {
-        if self.memory.try_cover(demand)? {
+        if self.memory.try_cover(demand) {
             return Ok(());
         }
         self.wait_checking(self.memory.next_turn(), check)?

@@ -19,6 +19,10 @@ const FREE_BYTES: usize = 2 << 20;
 const COPIES: usize = 2;
 /// A statement that waits for so long at a stretch loses its turn.
 const MAX_STALL: Duration = Duration::from_secs(5);
+/// The allocator keeps freed pages for about a second, so a shortage may end by itself. This is
+/// less than [`MAX_STALL`], so that the wait costs no turn.
+const MAX_SHORTAGE: Duration = Duration::from_secs(4);
+const SHORTAGE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct WorkMemory {
     turn_bytes: usize,
@@ -60,7 +64,7 @@ impl WorkMemory {
     }
 
     /// Returns `false` if the statement must [wait for a turn](Self::next_turn).
-    pub(super) fn try_cover(&self, demand: Demand) -> Result<bool> {
+    pub(super) fn try_cover(&self, demand: Demand) -> bool {
         let mut state = self.state.lock();
         let row_bytes = match demand {
             Demand::Plan(bytes) => {
@@ -71,14 +75,14 @@ impl WorkMemory {
         };
         let bytes = state.plan_bytes.saturating_add(row_bytes);
         if bytes <= FREE_BYTES {
-            return Ok(true);
+            return true;
         }
 
         // A statement without a turn can wait until the one that fills the process is over.
         let pool = Pool::process();
         let is_small = bytes <= pool.budget().of(Part::SmallStatements) / 2 && !pool.is_short();
-        Ok(match &mut state.grant {
-            Grant::Turn { .. } => check_process().map(|()| true)?,
+        match &mut state.grant {
+            Grant::Turn { .. } => !pool.is_short(),
             Grant::Small(lease) => is_small && lease.try_grow_to(bytes),
             Grant::None if is_small => {
                 let lease = pool.try_lease(Part::SmallStatements, bytes);
@@ -86,13 +90,17 @@ impl WorkMemory {
                 matches!(state.grant, Grant::Small(_))
             }
             Grant::None => false,
-        })
+        }
     }
 
+    /// Waits for a turn unless the statement has one, and then until the process has room.
     pub(super) async fn next_turn(&self) -> Result<()> {
-        let lease = self.lease(Part::Statements, self.turn_bytes).await?;
-        self.state.lock().grant = Grant::Turn { _lease: lease };
-        check_process()
+        let has_turn = matches!(self.state.lock().grant, Grant::Turn { .. });
+        if !has_turn {
+            let lease = self.lease(Part::Statements, self.turn_bytes).await?;
+            self.state.lock().grant = Grant::Turn { _lease: lease };
+        }
+        wait_for_room(|| Pool::process().is_short()).await
     }
 
     /// Waits for room in the pool, for as long as a query may run.
@@ -139,15 +147,36 @@ impl Drop for Stall {
     }
 }
 
-/// No count is complete. So the statement with a turn, which is the largest, ends near the limit.
-fn check_process() -> Result<()> {
-    let pool = Pool::process();
-    if !pool.is_short() {
-        return Ok(());
+/// No count is complete. So the statement with a turn, which is the largest, ends if the process
+/// stays near its limit.
+async fn wait_for_room(is_short: impl Fn() -> bool) -> Result<()> {
+    let deadline = time::Instant::now() + MAX_SHORTAGE;
+    while is_short() {
+        if time::Instant::now() >= deadline {
+            return Err(shortage());
+        }
+        time::sleep(SHORTAGE_CHECK_INTERVAL).await;
     }
+    Ok(())
+}
 
-    let limit = pool.budget().limit();
+fn shortage() -> Error {
+    let limit = Pool::process().budget().limit();
     let message = format!("the server has nearly used up its {limit} bytes of memory");
-    Err(Error::new(SqlState::OUT_OF_MEMORY, message)
-        .with_hint("Try again later, or give the server more memory."))
+    Error::new(SqlState::OUT_OF_MEMORY, message)
+        .with_hint("Try again later, or give the server more memory.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_lasting_shortage_fails_a_statement() {
+        for (seconds, expected) in [(0, None), (2, None), (60, Some(SqlState::OUT_OF_MEMORY))] {
+            let end = time::Instant::now() + Duration::from_secs(seconds);
+            let outcome = wait_for_room(|| time::Instant::now() < end).await;
+            assert_eq!(outcome.err().map(|it| it.code()), expected, "{seconds}");
+        }
+    }
 }
