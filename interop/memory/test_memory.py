@@ -174,6 +174,12 @@ def test_connectors_share_their_memory(node):
         file.unlink()
 
 
+def test_a_module_may_have_the_memory_of_a_whole_instance(node):
+    module = bytes.fromhex("0061736d 01000000 05040100 e807")  # (module (memory 1000))
+    status, response = http("PUT", f"{node.addresses['sql']}/modules/large", module)
+    assert status == 200, response
+
+
 def test_input_past_a_limit_is_refused(node):
     assert "mainstem.sql.adhoc.memory.bytes" in outcome(node, "SELECT repeat('x', 400000000)")
     with pytest.raises(psycopg.errors.ProgramLimitExceeded, match="one COPY can have"):

@@ -1,5 +1,5 @@
 //! The limits on fuel and memory, and the account of an instance's memory.
-use host::memory::{Part, Pool};
+use host::memory::{Budget, Part, Pool};
 use std::sync::{
     LazyLock,
     atomic::{AtomicU64, Ordering::Relaxed},
@@ -12,7 +12,10 @@ use wasmi::{
 /// The fuel of one call. An instruction takes about one unit.
 pub static FUEL: Limit = Limit::new("mainstem.wasm.fuel", 100_000_000);
 /// The bytes of one instance's memory and tables.
-pub static INSTANCE_MEMORY: Limit = Limit::new("mainstem.wasm.instance.memory.bytes", 64 << 20);
+pub static INSTANCE_MEMORY: Limit = Limit::new(
+    "mainstem.wasm.instance.memory.bytes",
+    DEFAULT_INSTANCE_BYTES,
+);
 /// The bytes of all instances.
 pub static MEMORY: LazyLock<Limit> = LazyLock::new(|| {
     let pool = Pool::process();
@@ -20,14 +23,19 @@ pub static MEMORY: LazyLock<Limit> = LazyLock::new(|| {
         Part::WebAssembly,
         || Some(USED_BYTES.load(Relaxed) as usize),
     );
-    let default = pool.budget().of(Part::WebAssembly);
-    Limit::new("mainstem.wasm.memory.bytes", default as u64)
+    Limit::new("mainstem.wasm.memory.bytes", default_bytes(pool.budget()))
 });
 
 pub(crate) static USED_BYTES: AtomicU64 = AtomicU64::new(0);
 
+const DEFAULT_INSTANCE_BYTES: u64 = 64 << 20;
 const TABLE_ELEMENT_BYTES: usize = 8;
 const MAX_TABLES: usize = 100;
+
+/// An instance cannot wait or spill, so even a small process has room for one of the largest size.
+fn default_bytes(budget: Budget) -> u64 {
+    (budget.of(Part::WebAssembly) as u64).max(DEFAULT_INSTANCE_BYTES)
+}
 
 /// A setting of the process.
 #[derive(Debug)]
