@@ -68,6 +68,11 @@ def test_metrics_show_budgets_that_fit_the_limit(node):
     assert LIMIT / 2 < node.metric("mainstem_memory_budget_bytes") < LIMIT
 
 
+def test_metrics_show_what_state_holds(node):
+    assert node.query("SELECT id FROM users") == [(7,)]
+    until(lambda: node.metric('mainstem_memory_held_bytes{part="state"}') > 0)
+
+
 @pytest.mark.parametrize(
     ("copies", "length"), [(8, 60_000), (12, LONGEST_LIST)], ids=["few", "all"]
 )

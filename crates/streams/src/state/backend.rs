@@ -64,6 +64,11 @@ pub trait Backend: fmt::Debug + Send + Sync {
         128 << 20
     }
 
+    /// How many bytes the backend's own caches and write buffers hold now.
+    fn buffered_bytes(&self) -> u64 {
+        0
+    }
+
     /// The size of the backend's files in bytes. `None` if it has none.
     fn size_on_disk(&self) -> Option<u64> {
         None

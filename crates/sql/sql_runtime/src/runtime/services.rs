@@ -39,9 +39,15 @@ impl Services {
         let cluster_id = environment.cluster.id().await.unwrap_or_default();
         let listener = setting("ksql.advertised.listener").or_else(|| setting("listeners"));
 
+        let storage = Arc::new(Storage::new(location, service, cluster_id, memory));
+        let observed = Arc::downgrade(&storage);
+        Pool::process().observe(Part::State, move || {
+            Some(observed.upgrade()?.buffered_bytes() as usize)
+        });
+
         Self {
             row_memory: MemoryShares::new(row_memory, number(row_memory::USER_SETTING)),
-            storage: Arc::new(Storage::new(location, service, cluster_id, memory)),
+            storage,
 
             source_findings: RunningFindings::default(),
             address: listener.and_then(address),

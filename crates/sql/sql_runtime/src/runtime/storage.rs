@@ -145,6 +145,12 @@ impl Storage {
         state.size_bytes()
     }
 
+    /// The memory that its caches and buffers hold. That is none until the folder is open.
+    pub(crate) fn buffered_bytes(&self) -> u64 {
+        let state = self.opened.try_lock().and_then(|it| it.state.clone());
+        state.map_or(0, |it| it.buffered_bytes())
+    }
+
     /// The folder, if it is open.
     pub fn folder(&self) -> Option<&Path> {
         self.folder.get().map(PathBuf::as_path)
@@ -320,6 +326,7 @@ mod tests {
                 .unwrap();
         }
 
+        assert!(first.buffered_bytes() > 0);
         assert!(
             !has(&open(), "kept"),
             "a second server has a folder of its own"

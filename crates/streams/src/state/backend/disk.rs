@@ -152,6 +152,11 @@ impl Backend for Disk {
         (self.memory / 16 * 3).max(1 << 20)
     }
 
+    fn buffered_bytes(&self) -> u64 {
+        self.with_database(|database| Ok(database.buffered_bytes()))
+            .unwrap_or(0)
+    }
+
     fn size_on_disk(&self) -> Option<u64> {
         self.with_database(|database| Ok(database.size_on_disk()))
             .ok()?

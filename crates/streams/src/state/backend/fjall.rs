@@ -328,6 +328,10 @@ impl OpenDatabase {
         self.write_to_files(&self.shorten(batch)?)
     }
 
+    pub(super) fn buffered_bytes(&self) -> u64 {
+        self.database.cache_size() + self.database.write_buffer_size()
+    }
+
     pub(super) fn size_on_disk(&self) -> Option<u64> {
         self.database.disk_space().ok()
     }

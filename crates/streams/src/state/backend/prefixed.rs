@@ -73,6 +73,10 @@ impl Backend for Prefixed {
         self.inner.memory_for_changes()
     }
 
+    fn buffered_bytes(&self) -> u64 {
+        self.inner.buffered_bytes()
+    }
+
     fn purge(&self) -> Result<(), BoxError> {
         self.inner.purge()
     }

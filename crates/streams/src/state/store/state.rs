@@ -15,7 +15,7 @@ use std::{
     collections::HashMap,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicU64, AtomicUsize},
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
 };
 use uuid::Uuid;
@@ -79,6 +79,14 @@ impl State {
     /// The size of the state's files in bytes. `None` for state in memory.
     pub fn size_bytes(&self) -> Option<u64> {
         self.backend.size_on_disk()
+    }
+
+    /// How many bytes the caches, buffers and uncommitted changes of all namespaces hold now. The
+    /// entries of state in memory do not count.
+    pub fn buffered_bytes(&self) -> u64 {
+        let read_bytes = self.kept.load(Relaxed) + self.hashed.load(Relaxed);
+        let unwritten_bytes = self.changed.load(Relaxed) + self.restored.load(Relaxed);
+        self.backend.buffered_bytes() + read_bytes + unwritten_bytes as u64
     }
 
     /// How many bytes of uncommitted changes all tasks together may hold.
