@@ -197,9 +197,13 @@ def test_input_past_a_limit_is_refused(node):
 
 
 @pytest.mark.parametrize(
-    ("percent", "limit"), [(9_000_000, "a row would have"), (2_000_000_000, "bytes of memory")]
+    ("percent", "limit", "setting"),
+    [
+        (9_000_000, "a row would have", "max.request.size"),
+        (2_000_000_000, "bytes of memory", "mainstem.sql.adhoc.memory.bytes"),
+    ],
 )
-def test_too_large_a_value_is_an_error_of_its_record(node, percent, limit):
+def test_too_large_a_value_is_an_error_of_its_record(node, percent, limit, setting):
     source = f"jobs_{percent}"
     query = f"SELECT percent, repeat('#', percent) AS bar FROM {source}"
     jobs(node, source, 40)
@@ -213,6 +217,7 @@ def test_too_large_a_value_is_an_error_of_its_record(node, percent, limit):
     until_matches(lambda: read("lax"), [(5,), (40,)])
     until_matches(lambda: read("strict"), f"in the record {source}-0@1")
     assert limit in read("strict")
+    assert setting in read("strict")
 
     node.query(f"ALTER MATERIALIZED VIEW strict_{percent} SKIP RECORD '{source}-0@1'")
     until_matches(lambda: read("strict"), [(5,), (40,)])

@@ -97,7 +97,7 @@ impl Memory {
                 return Err(error!(
                     PROGRAM_LIMIT_EXCEEDED,
                     "a row or a group needs more than {limit} bytes of memory, which is the limit \
-                     of this view"
+                     of this view (a new one takes it from mainstem.sql.adhoc.memory.bytes)"
                 ));
             }
             return Err(error!(

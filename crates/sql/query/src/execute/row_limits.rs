@@ -36,7 +36,8 @@ impl RowLimits {
         {
             fail!(
                 PROGRAM_LIMIT_EXCEEDED,
-                "a row would have more than {limit} bytes, which is the limit of this view"
+                "a row would have more than {limit} bytes, which is the limit of this view (a new \
+                 one takes it from ksql.streams.producer.max.request.size)"
             );
         }
         Ok(())
