@@ -21,7 +21,7 @@ use sql_runtime::{
 use sql_statements::adhoc::{
     control::Control,
     execution::Execution,
-    limits::MEMORY,
+    limits::{MEMORY, check_plan_fits},
     runner::{QueryRunner, spawn_limited},
     sessions::SessionEntry,
 };
@@ -132,6 +132,7 @@ impl HttpQuery {
     }
 
     fn open(&self, text: &str, purpose: AdHocPurpose) -> Result<(Vec<Column>, Option<Cursor>)> {
+        check_plan_fits(text)?;
         self.control.reserve_for_text(text.len())?;
         let mut execution = Execution::new(
             Arc::clone(&self.runner),

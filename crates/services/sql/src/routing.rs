@@ -19,7 +19,10 @@ use sql_catalog::{
     engine::{Engine, Session, Topics},
 };
 use sql_runtime::request::dialect::{DIALECT_SETTING, Dialect};
-use sql_statements::statements::request::{PostgresStatement, ViewRequest, names_topic};
+use sql_statements::{
+    adhoc::limits::check_plan_fits,
+    statements::request::{PostgresStatement, ViewRequest, names_topic},
+};
 use std::sync::Arc;
 
 /// What a statement is.
@@ -76,6 +79,7 @@ impl<'a> Router<'a> {
         let Ok(text) = self.engine.substitute(piece, self.session) else {
             return Ok(Route::Ksql(ksql));
         };
+        check_plan_fits(&text)?;
 
         let statement = match WriteTarget::of(&text) {
             Some(target)

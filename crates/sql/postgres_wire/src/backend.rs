@@ -32,6 +32,11 @@ pub trait Backend {
     /// Starts the timers of a statement. `timeout` is the session's `statement_timeout`.
     fn start_statement(&mut self, timeout: Option<Duration>) -> Result<()>;
 
+    /// Fails if there can never be enough memory to parse and plan this statement.
+    fn check_plan_fits(&mut self, _text: &str) -> Result<()> {
+        Ok(())
+    }
+
     /// Waits until there is memory to parse and plan a text of this length.
     fn reserve_for_text(&mut self, _length: usize) -> Result<()> {
         Ok(())

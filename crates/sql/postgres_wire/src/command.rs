@@ -74,6 +74,11 @@ pub fn is_query(text: &str) -> bool {
         && WriteTarget::of(text).is_none()
 }
 
+/// Returns about how many tokens a text has, without any memory for them.
+pub fn count_tokens(text: &str) -> usize {
+    Tokens::new(text).count()
+}
+
 /// Returns the query of a statement that is `EXPLAIN` and such a query.
 pub fn explained_query(text: &str) -> Option<&str> {
     let mut tokens = Tokens::new(text);

@@ -35,7 +35,8 @@ pub use catalog::{
     system_table, table_oid,
 };
 pub use command::{
-    WriteTarget, WriteVerb, explained_query, is_query, only_reads_views, parse_definition,
+    WriteTarget, WriteVerb, count_tokens, explained_query, is_query, only_reads_views,
+    parse_definition,
 };
 pub use connection::{Connection, Next};
 pub use error::{codes, internal_error, shifted, without_offset};

@@ -69,6 +69,8 @@ impl Session {
         link: &mut Link<'_>,
     ) -> Result<PreparedStatement> {
         let size_bytes = tokens.text.len() - tokens.offset;
+        link.backend
+            .check_plan_fits(&tokens.text[tokens.offset..])?;
         link.backend.reserve_for_text(size_bytes)?;
         let (command, body) = command::parse(tokens)?;
         self.check_not_failed(&command)?;

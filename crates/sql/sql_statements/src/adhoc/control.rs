@@ -1,7 +1,7 @@
 //! Lets the thread of a statement wait for futures, take turns with others, and notice that it must
 //! end.
 use super::{
-    limits::AdHocLimits,
+    limits::{AdHocLimits, PLAN_BYTES_PER_CHARACTER},
     read_versions::{ReadTarget, ReadVerdict, ReadVersions, Version},
     work_memory::{Demand, WorkMemory},
 };
@@ -40,9 +40,6 @@ use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
 };
 use web::{Denial, StatusCode};
-
-/// The tokens, the tree and the plan of a list of digits take so much for each byte of its text.
-pub const PLAN_BYTES_PER_CHARACTER: usize = 256;
 
 /// A statement needs no turn for so long, and then keeps each turn for so long.
 const TIME_SLICE: Duration = Duration::from_millis(10);

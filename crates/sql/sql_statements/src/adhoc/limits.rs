@@ -1,9 +1,14 @@
 //! How much memory, disk, input, time and CPU ad-hoc queries may use.
 use super::spill::SpillFolder;
 use host::memory::Pool;
+use postgres_wire::count_tokens;
+use query::{Error, Result, SqlState};
 use sql_catalog::engine::{Engine, Session};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
+
+/// The tokens, the tree and the plan of a list of digits take so much for each byte of its text.
+pub const PLAN_BYTES_PER_CHARACTER: usize = 256;
 
 pub const MEMORY: &str = "mainstem.sql.adhoc.memory.bytes";
 
@@ -68,6 +73,34 @@ impl AdHocLimits {
     }
 }
 
+/// Refuses a statement whose plan could take more than half of the process. A plan cannot spill, so
+/// waiting for a turn would not help.
+pub fn check_plan_fits(text: &str) -> Result<()> {
+    check_token_count(text, Pool::process().budget().limit())
+}
+
+fn check_token_count(text: &str, process_bytes: usize) -> Result<()> {
+    /// The plan of the longest statement that the parser accepts fits into such a process.
+    const AMPLE_BYTES: usize = 512 << 20;
+
+    // A character costs most where it is a whole token.
+    let max_tokens = process_bytes / 2 / PLAN_BYTES_PER_CHARACTER;
+    if process_bytes >= AMPLE_BYTES || text.len() <= max_tokens || count_tokens(text) <= max_tokens
+    {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the statement has more than {max_tokens} tokens, which is the limit of a server with \
+         {process_bytes} bytes of memory"
+    );
+    Err(
+        Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).with_hint(
+            "Split the statement, pass a long list as an array, or give the server more memory.",
+        ),
+    )
+}
+
 fn default_scan_workers(cores: usize, threads: Option<usize>) -> usize {
     // Fetching keeps the second processor busy, so handing rows to it costs more than it saves.
     if cores <= 2 {
@@ -75,4 +108,23 @@ fn default_scan_workers(cores: usize, threads: Option<usize>) -> usize {
     }
     // Whoever has limited the threads does not want one query to take more.
     threads.unwrap_or(cores).clamp(1, cores) - 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longest_statement_follows_the_memory_of_the_process() {
+        let list = format!("SELECT 1 IN ({}7)", "7,".repeat(490_000));
+        let string = format!("SELECT '{}'", "7,".repeat(490_000));
+        for (text, process_mib, expected) in [
+            (&list, 512, None),
+            (&list, 256, Some(SqlState::STATEMENT_TOO_COMPLEX)),
+            (&string, 256, None),
+        ] {
+            let outcome = check_token_count(text, process_mib << 20);
+            assert_eq!(outcome.err().map(|it| it.code()), expected);
+        }
+    }
 }

@@ -20,7 +20,7 @@ use sql_runtime::{
 };
 use sql_statements::adhoc::{
     control::{Control, error_of},
-    limits::TIMEOUT,
+    limits::{TIMEOUT, check_plan_fits},
     sessions::SessionEntry,
 };
 use std::{
@@ -305,6 +305,10 @@ impl Backend for ServerBackend {
     fn start_statement(&mut self, timeout: Option<Duration>) -> Result<()> {
         self.control.start_statement(timeout);
         self.control.check().map(drop)
+    }
+
+    fn check_plan_fits(&mut self, text: &str) -> Result<()> {
+        check_plan_fits(text)
     }
 
     fn reserve_for_text(&mut self, length: usize) -> Result<()> {

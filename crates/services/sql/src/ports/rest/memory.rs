@@ -6,7 +6,7 @@ use super::{RestResult, STREAMING_PATHS, webhooks};
 use axum::{body::HttpBody, extract::Request, middleware::Next, response::Response};
 use host::memory::{Lease, Part, Pool};
 use sql_runtime::request::failure::{Failure, FailureKind};
-use sql_statements::adhoc::control::PLAN_BYTES_PER_CHARACTER;
+use sql_statements::adhoc::limits::PLAN_BYTES_PER_CHARACTER;
 use std::{pin::pin, time::Duration};
 use tokio::time::timeout;
 
