@@ -9,7 +9,7 @@ use ksql::{
     state::KsqlEngine,
 };
 use ksql_plan::text::{self, Description, ParsedStatement, SourceKind};
-use postgres_wire::{PUBLIC, WriteTarget, WriteVerb, explained_query, parse_definition};
+use postgres_wire::{PUBLIC, WriteTarget, WriteVerb, explained_query, is_query, parse_definition};
 use query::{
     Error, Result, SqlState,
     definition::{Alteration, Change, CreateView, Inspection, Kind, Name, Statement, Subscribe},
@@ -73,7 +73,9 @@ impl<'a> Router<'a> {
 
     fn route_text<'t>(&self, ksql: KsqlText<'t>) -> Result<Route<'t>> {
         let piece = ksql.text;
-        if is_adhoc_query(piece) {
+
+        // Only ksqlDB's dialect needs a semicolon after a query.
+        if is_adhoc_query(piece) || (is_query(piece) && self.dialect() == Dialect::Postgres) {
             return Ok(Route::Query(self.dialect(), ksql));
         }
         let Ok(text) = self.engine.substitute(piece, self.session) else {

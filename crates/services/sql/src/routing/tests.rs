@@ -70,6 +70,7 @@ fn a_statement_of_both_dialects_gets_that_of_its_entrance() {
         ("SELECT log(100) FROM clicks;", "ksql pg"),
         ("SELECT DISTINCT log(100) FROM clicks;", "ksql pg"),
         ("SELECT * FROM some_topic;", "ksql pg"),
+        ("SELECT * FROM some_topic", "ksql pg"),
         ("SELECT * FROM recent;", "ksql pg"),
         ("SELECT * FROM orders;", "ksql pg"),
         ("EXPLAIN SELECT * FROM orders;", "ksql pg"),
