@@ -57,6 +57,7 @@ class TestAges:
         shop.age(TOTALS)
         shop.define(COUNTED, KEEP)
         shop.sell(1, 10)
+        assert shop.read() == [(1, 1010, 1), (2, 50, 0)]
 
         mean = totals("sum(amount), count(amount), sum(amount) / count(amount) AS mean")
         with pytest.raises(psycopg.Error, match="add WITH .history = 'keep'"):
