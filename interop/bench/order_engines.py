@@ -261,6 +261,7 @@ class ClickHouse:
         self.session = Session(str(self.home / "data"))
         self.query("SET stream_like_engine_allow_direct_select = 1")
         self.query("SET optimize_functions_to_subcolumns = 0")
+        self.query("SET engine_file_allow_create_multiple_files = 1")
 
         version = self.query("SELECT version()").split(".")
         self.name = f"ClickHouse {version[0]}.{version[1]}"
@@ -316,8 +317,7 @@ class ClickHouse:
         if job.table:
             engine = f"ENGINE = {job.table.engine} ORDER BY ({job.key})"
         elif job.output in LAKES:
-            engine = f"""ENGINE = File(Parquet, '{home}/orders.parquet')
-                SETTINGS engine_file_allow_create_multiple_files = 1"""
+            engine = f"ENGINE = File(Parquet, '{home}/orders.parquet')"
         else:
             self.platform.command("topic", "create", topic, "--partitions", PARTITIONS)
             is_raw = job.clickhouse.startswith("SELECT raw")
