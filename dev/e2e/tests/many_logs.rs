@@ -82,14 +82,14 @@ fn a_creation_that_is_sent_again_finds_its_own_topics() {
 #[test]
 fn a_thousand_topics_in_one_request() {
     let mut broker = TestBroker::start();
-    let mut wire = broker.connect();
+    let mut wire = broker.connect().for_large_requests();
     assert_all(&wire.latest(&creation(1_000, 60_000)), ErrorCode::NONE);
     for i in [0, 499, 999] {
         assert_eq!(wire.append(&format!("t_{i}"), 0, &["a"]), 0);
     }
 
     broker.restart();
-    let mut wire = broker.connect();
+    let mut wire = broker.connect().for_large_requests();
     assert_eq!(wire.append("t_999", 0, &["b"]), 1);
     let topic = |i| DeleteTopicState {
         name: Some(text(&format!("t_{i}"))),

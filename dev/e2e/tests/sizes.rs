@@ -67,7 +67,7 @@ fn check(wire: &mut Wire, what: &str, ask: impl Fn(&mut Wire, usize)) {
 #[test]
 fn no_request_takes_quadratic_time() {
     let broker = TestBroker::start();
-    let wire = &mut broker.connect();
+    let wire = &mut broker.connect().for_large_requests();
     wire.find_coordinator("g");
 
     check(wire, "CreateTopics", |wire, count| {

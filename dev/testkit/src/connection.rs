@@ -153,6 +153,13 @@ impl Wire {
         matches!(self.stream.read(&mut [0; 1]), Ok(1))
     }
 
+    /// Waits four times as long for each response. That is for requests with thousands of items.
+    #[must_use]
+    pub fn for_large_requests(self) -> Self {
+        self.stream.set_read_timeout(Some(4 * TIMEOUT)).unwrap();
+        self
+    }
+
     /// Whether anything comes within this time. To show that something does *not* happen yet, so
     /// keep it short.
     pub fn has_bytes_within(&mut self, time: Duration) -> bool {
